@@ -429,7 +429,7 @@ test("the examples of the client's manual run one after the other", () => {
     }
     deepEqual(worked, ["2", "3"]);
     deepEqual(await client.deleteAll({ prefix: "job:", start: "job:2" }), 0);
-    deepEqual(await client.deleteAll({ prefix: "job:", start: "2" }), 1);`;
+    deepEqual(await client.deleteAll({ prefix: "job:", end: "job:2" }), 1);`;
   const said = execFileSync(join(PINNED, "node"), [build("manual", program)], { encoding: "utf8" });
   expect(said).toBe("cart:7 18\nkeep the first\n[ 'milk', 'tea' ]\nonly 5 left\n");
 });

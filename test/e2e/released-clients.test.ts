@@ -61,7 +61,7 @@ withHistory(
     ]);
     expect(batch).toMatchObject([{ status: 204 }, { status: 200, value: btoa("1") }]);
     const names: string[] = [];
-    for await (const { name } of client.list({ prefix, limit: 1 })) names.push(name);
+    for await (const { name } of client.list({ prefix, pageSize: 1 })) names.push(name);
     expect(names).toEqual([first, second]);
     await client.delete(first);
     expect(await client.get(first)).toMatchObject({ status: "missing" });

@@ -6,6 +6,7 @@
  *   value = JSON(key) LF content
  */
 import { wrongType } from "../../client/contract/checks.ts";
+import { refusePartialPrefix } from "../../client/contract/ranges.ts";
 import { type Bytes, fromUtf8, toBytes } from "../../client/contract/wire.ts";
 
 const NAME_BYTES_MAX = 512;
@@ -24,10 +25,7 @@ export function checkPrefix(prefix: string): void {
   if (LONE_SURROGATE.test(prefix) || toBytes(prefix).length > PREFIX_BYTES_MAX)
     throw new TypeError(`Cannot use this prefix: want up to ${PREFIX_BYTES_MAX} bytes of UTF-8`);
   // Clearing "app" would delete the keys of "apple".
-  if (/[\p{L}\p{N}]$/u.test(prefix))
-    throw new TypeError(
-      `Cannot use ${JSON.stringify(prefix)} as prefix: end it with a separator, such as ":"`,
-    );
+  refusePartialPrefix(prefix);
 }
 
 export async function nameOf(prefix: string, key: string): Promise<string> {

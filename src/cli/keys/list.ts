@@ -1,5 +1,5 @@
 import type { GyreClient } from "../../client/client.ts";
-import type { ListedKey, ListedValue, ListOptions } from "../../client/contract/types.ts";
+import type { ListedKey, ListedValue, ListPageOptions } from "../../client/contract/types.ts";
 import { pagesOf } from "../../client/operations/pages.ts";
 import { shellWord } from "../../core/text/shell-word.ts";
 import { EXIT, usageError } from "../../program/platform/errors.ts";
@@ -120,7 +120,7 @@ async function printCount(
 async function* listKeys(
   platform: Platform,
   client: GyreClient,
-  options: ListOptions & { readonly namespace: string },
+  options: ListPageOptions & { readonly namespace: string },
   limit: number,
 ): AsyncGenerator<ListedKey, void, void> {
   const wanted = { ...options, limit: Math.min(PAGE_KEYS, limit) };

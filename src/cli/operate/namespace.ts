@@ -108,7 +108,9 @@ export const namespaceCreateCommand = makeCommand({
     ...NAME_ARG,
     ...FIXED_ARGS,
     ...SETTING_ARGS,
-    "if-missing": booleanFlag("Succeed without changes if the namespace exists"),
+    "if-missing": booleanFlag(
+      "Succeed without changes if the namespace exists with these settings; its limits may differ",
+    ),
     ...YES_ARG,
     ...SERVER_ARGS,
     ...JSON_ARG,
@@ -139,6 +141,8 @@ export const namespaceCreateCommand = makeCommand({
           `The namespace ${name} already exists without transactions. To enable them: ${commandLineFor(platform, args)(`namespace set ${name} --transactions true`)}`,
         );
       }
+      // Refuses another placement, and other settings.
+      await client.ensureNamespace(name, { ...body, kind: present.kind });
     }
     await confirmTransactions(platform, name, present, body, args.yes);
     const view = present ?? (await put(client, name, body));

@@ -102,7 +102,7 @@ export async function select(platform: Platform, args: SelectionArgs): Promise<S
   };
 }
 
-/** A command that changes rows must not take more of them because an argument was forgotten. @throws CliError (usage) */
+/** A command that changes rows must not take more of them than was meant. @throws CliError (usage) */
 export function demandChoice(platform: Platform, args: ParsedArgs<typeof CHOICE_ARGS>): void {
   const { key, prefix, all } = args;
   const choices = [key, prefix, all || undefined].filter((choice) => choice !== undefined);

@@ -52,6 +52,7 @@ type CodeWithoutFacts =
   | "ring_unchanged"
   | "route_not_found"
   | "session_not_reached"
+  | "settings_differ"
   | "too_many_tokens"
   | "transactions_disabled"
   | "transactions_fixed"

@@ -57,6 +57,10 @@ export const NAMESPACE_OPTIONS: Known<NamespaceOptions> = {
   valueBytesMax: true,
   maxAgeSeconds: true,
   strict: true,
+  bytesMax: true,
+  requestsPerSecondPerNode: true,
+  protected: true,
+  auditWrites: true,
   timeoutMs: true,
   signal: true,
 };
@@ -170,22 +174,24 @@ export const RANGE_OPTIONS: Known<Omit<CountOptions, "onProgress">> = {
   conflict: true,
 };
 
-export const PAGE_OPTIONS: Known<ListPageOptions> = {
+const PAGING_OPTIONS: Known<Omit<ListOptions, "maxKeys">> = {
   ...RANGE_OPTIONS,
   reverse: true,
   values: true,
   cursor: true,
   pageSize: true,
-  limit: true,
 };
 
-export const LIST_OPTIONS: Known<ListOptions> = { ...PAGE_OPTIONS, maxKeys: true };
+export const PAGE_OPTIONS: Known<ListPageOptions> = { ...PAGING_OPTIONS, limit: true };
+
+export const LIST_OPTIONS: Known<ListOptions> = { ...PAGING_OPTIONS, maxKeys: true };
 
 export const COUNT_OPTIONS: Known<CountOptions> = { ...RANGE_OPTIONS, onProgress: true };
 
 export const DELETE_ALL_OPTIONS: Known<DeleteAllOptions> = {
   ...COUNT_OPTIONS,
   all: true,
+  allowPartialPrefix: true,
   sloppy: true,
 };
 

@@ -82,10 +82,10 @@ export interface GyreClient extends TransactionMethods {
   /** Needs the right `admin`. A taken name rejects with `namespace_exists`, or as in `ensureNamespace`. */
   createNamespace(name: string, options?: NamespaceOptions): Promise<Namespace>;
   /**
-   * Creates the namespace if it is missing, which needs the right `admin`. An existing one keeps its settings, and any
-   * token for it will do. Rejects with the code `kind_fixed` if it has another kind or window, with
-   * `partition_key_fixed` if `partitionKey` is given and is not its rule, and with `transactions_disabled` if
-   * `transactions` is true and it has none.
+   * Creates the namespace if it is missing, which needs the right `admin`. An existing one is never changed, and any
+   * token for it will do. It must have the kind and every given setting, except the limits `valueBytesMax`, `bytesMax`
+   * and `requestsPerSecondPerNode`. Otherwise the call rejects with the code `kind_fixed`, `partition_key_fixed`,
+   * `policy_fixed`, `transactions_disabled` or `settings_differ`.
    */
   ensureNamespace(name: string, options?: NamespaceOptions): Promise<Namespace>;
   /** A conditional get: `unchanged`, without the value, if the key still has this ETag. */
@@ -130,7 +130,7 @@ export interface GyreClient extends TransactionMethods {
   list(options: ListValuesOptions): AsyncGenerator<ListedValue, void, void>;
   /** All keys in the range, or the first `maxKeys`, fetched page by page. `timeoutMs` applies to each page. */
   list(options?: ListOptions): AsyncGenerator<ListedKey, void, void>;
-  listPage(options: Omit<ListValuesOptions, "maxKeys">): Promise<ListPage<ListedValue>>;
+  listPage(options: ListPageOptions & { readonly values: true }): Promise<ListPage<ListedValue>>;
   listPage(options?: ListPageOptions): Promise<ListPage>;
   /** How many keys `list` would yield. It reads every page, and is not a snapshot. */
   count(options?: CountOptions): Promise<number>;
@@ -221,6 +221,14 @@ export interface NamespaceOptions extends Omit<CallOptions, "namespace"> {
   readonly maxAgeSeconds?: number | null | undefined;
   /** Forbids sloppy quorums. */
   readonly strict?: boolean | undefined;
+  /** The quota for all keys and values together, or null for none. */
+  readonly bytesMax?: number | null | undefined;
+  /** The rate limit, or null for none. */
+  readonly requestsPerSecondPerNode?: number | null | undefined;
+  /** Forbids deleting the namespace. */
+  readonly protected?: boolean | undefined;
+  /** Logs the key and the token's id of each write. */
+  readonly auditWrites?: boolean | undefined;
 }
 
 /** A namespace with the settings that are in effect. */
@@ -235,6 +243,8 @@ export interface Namespace {
   readonly transactions?: true;
   /** The name of its placement policy. */
   readonly policy: string;
+  /** Where that policy puts the copies now. */
+  readonly placement?: Placement | null;
   readonly conflict: ConflictName;
   readonly consistency: ConsistencyName;
   readonly defaultTtlSeconds: number;
@@ -243,6 +253,10 @@ export interface Namespace {
   readonly strict: boolean;
   /** Its rate limit, or null for none. */
   readonly requestsPerSecondPerNode?: number | null;
+  /** Its quota, or null for none. */
+  readonly bytesMax?: number | null;
+  readonly protected?: boolean;
+  readonly auditWrites?: boolean;
 }
 
 export interface ReadOptions extends CallOptions {
@@ -425,7 +439,7 @@ export interface ListPageOptions extends CallOptions {
   readonly reverse?: boolean | undefined;
   /** The most keys that one request fetches. The default and maximum is 1000. */
   readonly pageSize?: number | undefined;
-  /** The older name of `pageSize`, 1 to 1000. **It does not end a list**: `maxKeys` does. */
+  /** `pageSize` as the HTTP API names it, 1 to 1000. Only `listPage` takes it. */
   readonly limit?: number | undefined;
   readonly cursor?: string | undefined;
   /** Defaults to "quorum", whatever the namespace's level is. */
@@ -435,7 +449,7 @@ export interface ListPageOptions extends CallOptions {
   readonly values?: boolean | undefined;
 }
 
-export interface ListOptions extends ListPageOptions {
+export interface ListOptions extends Omit<ListPageOptions, "limit"> {
   /** Ends the list after this many keys. Default: no bound. */
   readonly maxKeys?: number | undefined;
 }
@@ -473,7 +487,7 @@ export interface ListPage<Key = ListedKey> {
   readonly cursor?: string;
 }
 
-/** `timeoutMs` applies to each request, and `signal` to the whole call. */
+/** `start` and `end` must begin with `prefix`. `timeoutMs` applies to each request, and `signal` to the whole call. */
 export interface CountOptions
   extends CallOptions,
     Pick<ListOptions, "prefix" | "start" | "end" | "consistency" | "conflict"> {
@@ -481,10 +495,12 @@ export interface CountOptions
   readonly onProgress?: ((keys: number) => unknown) | undefined;
 }
 
-/** `consistency` applies to the lists and to the deletes. Any other option, such as `limit`, is a TypeError. */
+/** `consistency` applies to the lists and to the deletes. A bound that is present but undefined is a TypeError. */
 export interface DeleteAllOptions extends CountOptions {
   /** Allows an empty or missing `prefix`. It does not widen one that is given. */
   readonly all?: boolean | undefined;
+  /** Allows a `prefix` that ends in a letter or digit, although `user:4` also selects `user:42:cart`. */
+  readonly allowPartialPrefix?: boolean | undefined;
   readonly sloppy?: boolean | undefined;
 }
 

@@ -6,8 +6,8 @@ import type {
   GyreValue,
   ListedKey,
   ListedValue,
-  ListOptions,
   ListPage,
+  ListPageOptions,
 } from "../contract/types.ts";
 import { fromBase64 } from "../contract/wire.ts";
 import { Value } from "../encoding/content.ts";
@@ -22,11 +22,11 @@ interface WireItem
   readonly siblingCount?: number;
 }
 
-type FetchPage = (options: ListOptions) => Promise<ListPage<WireItem>>;
+type FetchPage = (options: ListPageOptions) => Promise<ListPage<WireItem>>;
 
 export async function valuePage(
   client: GyreClient,
-  options: ListOptions,
+  options: ListPageOptions,
   fetchPage: FetchPage,
 ): Promise<ListPage<ListedValue>> {
   // A weaker read than the list could miss a listed key.

@@ -49,6 +49,7 @@ import type {
   ListedValue,
   ListOptions,
   ListPage,
+  ListPageOptions,
   ListValuesOptions,
   Namespace,
   NamespaceOptions,
@@ -375,17 +376,17 @@ export class Client implements GyreClient {
     });
   }
 
-  listPage(options: ListValuesOptions): Promise<ListPage<ListedValue>>;
-  listPage(options?: ListOptions): Promise<ListPage>;
-  async listPage(given: ListOptions = {}): Promise<ListPage> {
+  listPage(options: ListPageOptions & { readonly values: true }): Promise<ListPage<ListedValue>>;
+  listPage(options?: ListPageOptions): Promise<ListPage>;
+  async listPage(given: ListPageOptions = {}): Promise<ListPage> {
     checkList(given);
     refuseUnknown("listPage", given, PAGE_OPTIONS);
     const options = withPageSize(given);
-    const fetchPage = (wanted: ListOptions): Promise<ListPage> => this.#fetchPage(wanted);
+    const fetchPage = (wanted: ListPageOptions): Promise<ListPage> => this.#fetchPage(wanted);
     return await (options.values ? valuePage(this, options, fetchPage) : fetchPage(options));
   }
 
-  async #fetchPage(options: ListOptions): Promise<ListPage> {
+  async #fetchPage(options: ListPageOptions): Promise<ListPage> {
     const namespace = this.#namespace(options);
     const response = await inNamespace(
       this.send(listRequest(namespace, options)),

@@ -22,9 +22,17 @@ import { limitsOf, withInherited } from "../encoding/inherited.ts";
 import { readSuccess } from "../encoding/responses.ts";
 import { errorOf, jsonOf } from "../transport/failures.ts";
 import type { Pacer, Requester } from "../transport/request.ts";
+import { otherPlacement, otherSettings } from "./namespace-differences.ts";
 import { afterWrite, isForeign, isOwnGyreError, type Sources } from "./own-errors.ts";
 
 export const TRANSACTIONS_FLAG = " --transactions true";
+
+/**
+ * A new namespace is visible a moment before its settings are stored. So that programs can start together, one that
+ * finds other settings looks again for this long, and at most this often, before it rejects.
+ */
+const SETTLE_MS = 2_000;
+const SETTLE_LOOKS_MAX = 8;
 
 /** Rejects if the namespace is missing, also where a 404 is a result, with the command that creates it. */
 export async function inNamespace(
@@ -80,15 +88,9 @@ export async function makeNamespace(
 ): Promise<Namespace> {
   checkString("a namespace", name);
   fieldsOf(options, '{ kind: "atomic" }');
-  const {
-    timeoutMs,
-    signal,
-    kind = "plain",
-    partitionKey,
-    transactions,
-    ...settings
-  } = withInherited(options);
-  const { windowSeconds } = settings;
+  refuseUnknown(mayExist ? "ensureNamespace" : "createNamespace", options, NAMESPACE_OPTIONS);
+  const { timeoutMs, signal, kind = "plain", ...given } = withInherited(options);
+  const { windowSeconds, partitionKey, transactions, policy: _policy, ...settings } = given;
   const leftMs = sender.countdown(timeoutMs);
   const call = () => ({ timeoutMs: leftMs(), signal });
   const look = () => fetchNamespace(sender, name, call());
@@ -102,7 +104,7 @@ export async function makeNamespace(
       method: "PUT",
       target: namespacePath("namespaces", name),
       headers: { [CONTENT_TYPE]: JSON_TYPE, "if-none-match": "*" },
-      body: JSON.stringify({ ...settings, kind, partitionKey, transactions }),
+      body: JSON.stringify({ ...given, kind }),
       repeatable: true,
       accept: [200, 201, 403, 412],
       ...call(),
@@ -123,34 +125,52 @@ export async function makeNamespace(
       throw isRepeat || response.status === 200 ? afterWrite(error, { signal }) : error;
     });
   }
-  const { endpoint, ...namespace } = found;
-  // A creation sends every option, and the server refuses an unknown one. It has settings that the type lacks.
-  const settable = Object.fromEntries(Object.keys(namespace).map((setting) => [setting, false]));
-  if (mayExist) refuseUnknown("ensureNamespace", options, { ...settable, ...NAMESPACE_OPTIONS });
-  const refusal = (code: string, detail: string): GyreError =>
-    ownError(409, endpoint, {
-      code,
-      detail: `The namespace "${name}" ${detail}`,
-      indeterminate: isRepeat,
-    });
+  const settleMs = sender.countdown(Math.min(SETTLE_MS, leftMs() / 2));
+  for (let looks = 1; ; looks++) {
+    const { endpoint, ...namespace } = found;
+    const refusal = (code: string, detail: string): GyreError =>
+      ownError(409, endpoint, {
+        code,
+        detail: `The namespace "${name}" ${detail}`,
+        indeterminate: isRepeat,
+      });
+    const fixed = fixedDifference(namespace, kind, given);
+    if (fixed) throw refusal(...fixed);
+    if (!(mayExist || isRepeat)) throw refusal("namespace_exists", "exists");
+    const others = otherSettings(namespace, settings, isRepeat === true).join(", ");
+    if (others === "") return namespace;
+    // An attempt that failed halfway may have created the namespace without its settings.
+    if (isRepeat) throw refusal("namespace_exists", `has other settings: ${others}`);
+    if (looks === SETTLE_LOOKS_MAX || settleMs() <= 0) {
+      const advice = `Change that with \`gyre namespace set ${name}\`, or leave the setting out`;
+      throw refusal("settings_differ", `has ${others}. ${advice}`);
+    }
+    await sender.pause(looks, signal);
+    found = await look();
+  }
+}
+
+/** The first difference in what a namespace has from the moment of its creation. */
+function fixedDifference(
+  namespace: Namespace,
+  kind: NamespaceKind,
+  { windowSeconds, partitionKey, policy, transactions }: NamespaceOptions,
+): readonly [code: string, detail: string] | undefined {
   const window = namespace.windowSeconds;
   if (namespace.kind !== kind || (windowSeconds ?? window) !== window) {
     const detail = `was created with ${kindFlags(namespace.kind, window)}: want ${kindFlags(kind, windowSeconds)}`;
-    throw refusal("kind_fixed", detail);
+    return ["kind_fixed", detail];
   }
   const rule = ruleFlags(namespace.partitionKey);
   if (partitionKey && rule !== ruleFlags(partitionKey)) {
     const detail = `was created with${rule || " no partition key"}: want${ruleFlags(partitionKey)}`;
-    throw refusal("partition_key_fixed", detail);
+    return ["partition_key_fixed", detail];
   }
+  const placement = otherPlacement(namespace, policy);
+  if (placement) return ["policy_fixed", `${placement}. That cannot change: use another namespace`];
   if (transactions && !namespace.transactions) {
-    const detail = `has no transactions. To enable them: gyre namespace set ${name}${TRANSACTIONS_FLAG}`;
-    throw refusal("transactions_disabled", detail);
+    const detail = `has no transactions. To enable them: gyre namespace set ${namespace.name}${TRANSACTIONS_FLAG}`;
+    return ["transactions_disabled", detail];
   }
-  // An attempt that failed halfway may have created the namespace without its settings.
-  const lacks = ([setting, value]: [string, unknown]): boolean =>
-    setting !== "policy" && value !== undefined && value !== namespace[setting as keyof Namespace];
-  if (isRepeat ? Object.entries(settings).some(lacks) : !mayExist)
-    throw refusal("namespace_exists", isRepeat ? "has other settings" : "exists");
-  return namespace;
+  return undefined;
 }

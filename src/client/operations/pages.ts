@@ -3,8 +3,7 @@
 import { cannotUse, checkList, checkType } from "../contract/checks.ts";
 import { refuseUnknown } from "../contract/known-options.ts";
 import { LIST_OPTIONS, PAGE_OPTIONS } from "../contract/option-names.ts";
-import type { ListedKey, ListOptions, ListPage } from "../contract/types.ts";
-import { warnOnce } from "../contract/warnings.ts";
+import type { ListedKey, ListOptions, ListPage, ListPageOptions } from "../contract/types.ts";
 import { namespacePath, withQuery } from "../contract/wire.ts";
 import { limitsOf, pick, pickKnown, withInherited } from "../encoding/inherited.ts";
 import type { Outgoing } from "../transport/request.ts";
@@ -16,11 +15,15 @@ const PAGE_KEYS_MAX = 1000;
 /** Implements GyreClient.list. */
 export async function* listKeys(
   options: ListOptions,
-  fetchPage: (options: ListOptions) => Promise<ListPage>,
+  fetchPage: (options: ListPageOptions) => Promise<ListPage>,
 ): AsyncGenerator<ListedKey, void, void> {
   checkList(options);
+  // Other stores mean either by it, and to guess wrong would shorten a list or lengthen it.
+  if ((options as ListPageOptions).limit !== undefined)
+    throw cannotUse(
+      "limit with list: use maxKeys to end the list, or pageSize for the keys in one request",
+    );
   refuseUnknown("list", options, LIST_OPTIONS);
-  const { limit } = options;
   const maxKeys = options.maxKeys ?? undefined;
   checkCount("maxKeys", maxKeys, 0);
   if (maxKeys === 0) return;
@@ -33,10 +36,6 @@ export async function* listKeys(
     fetchPage,
   )) {
     for (const key of keys) {
-      if (maxKeys === undefined && limit && count === Number(limit))
-        warnOnce(
-          "list goes on past limit, which is the size of a page. Use maxKeys for a total, or pageSize",
-        );
       yield key;
       if (++count === maxKeys) return;
     }
@@ -44,9 +43,11 @@ export async function* listKeys(
 }
 
 /** The options of a page, with `pageSize` as `limit`, which is its name in a request. */
-export function withPageSize(given: ListOptions): ListOptions {
+export function withPageSize(given: ListPageOptions): ListPageOptions {
   const { pageSize, ...options } = pickKnown(given, PAGE_OPTIONS);
+  if (options.end === "") throw cannotUse("an empty end: for no bound, leave it out");
   if (pageSize === undefined || pageSize === null) return options;
+  if (options.limit !== undefined) throw cannotUse("limit with pageSize: give only pageSize");
   checkCount("pageSize", pageSize, 1);
   return { ...options, limit: Math.min(pageSize, PAGE_KEYS_MAX) };
 }
@@ -58,7 +59,7 @@ function checkCount(name: string, count: number | undefined, min: number): void 
     throw cannotUse(`${count} as ${name}: want a whole number from ${min}`);
 }
 
-export function listRequest(namespace: string, options: ListOptions): Outgoing {
+export function listRequest(namespace: string, options: ListPageOptions): Outgoing {
   const query = pick(
     options,
     "prefix",
@@ -86,8 +87,8 @@ export function listRequest(namespace: string, options: ListOptions): Outgoing {
 
 /** Yields all pages, each key once. If a cursor expires under a slow consumer, resumes from the last key. */
 export async function* pagesOf<Key extends ListedKey>(
-  options: ListOptions,
-  fetchPage: (options: ListOptions) => Promise<ListPage<Key>>,
+  options: ListPageOptions,
+  fetchPage: (options: ListPageOptions) => Promise<ListPage<Key>>,
 ): AsyncGenerator<ListPage<Key>, void, void> {
   let wanted = options;
   let last: string | undefined;

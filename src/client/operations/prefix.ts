@@ -1,17 +1,17 @@
 /** Implements GyreClient.count and deleteAll. Each holds one page of keys at a time. */
 
-import { cannotUse, checkCall, checkFunction, checkList, checkType } from "../contract/checks.ts";
+import { cannotUse, checkCall, checkFunction, checkList, checkString } from "../contract/checks.ts";
 import { refuseUnknown } from "../contract/known-options.ts";
 import { COUNT_OPTIONS, DELETE_ALL_OPTIONS, RANGE_OPTIONS } from "../contract/option-names.ts";
+import { checkBounds, refusePartialPrefix } from "../contract/ranges.ts";
 import type {
   BatchOperation,
   BatchResult,
   CountOptions,
   DeleteAllOptions,
   GyreClient,
-  ListOptions,
+  ListPageOptions,
 } from "../contract/types.ts";
-import { warnOnce } from "../contract/warnings.ts";
 import { limitsOf, pick, pickKnown } from "../encoding/inherited.ts";
 import { mayBeExecuted } from "../transport/failures.ts";
 import { unlessAborted } from "../transport/signals.ts";
@@ -29,7 +29,7 @@ export async function countKeys(
 ): Promise<number> {
   const { range, listPage } = startJob(defaults, client, options);
   refuseUnknown("count", options, COUNT_OPTIONS);
-  warnOfBounds("count", range);
+  checkBounds("count", range);
   let count = 0;
   for await (const { keys } of pagesOf(range, listPage)) {
     count += keys.length;
@@ -44,17 +44,7 @@ export async function deleteRange(
   options: DeleteAllOptions,
 ): Promise<number> {
   const { range, listPage, time, pace, refresh } = startJob(defaults, client, options);
-  // Ignoring `limit`, `match`, `dryRun` or a misspelled bound would delete keys that it was meant to protect.
-  for (const name in options) {
-    if (!Object.hasOwn(DELETE_ALL_OPTIONS, name) && Reflect.get(options, name) !== undefined)
-      throw cannotUse(`${name} with deleteAll: select the keys by prefix, start and end`);
-  }
-  // The getters of a class are left.
-  refuseUnknown("deleteAll", options, DELETE_ALL_OPTIONS);
-  checkType("prefix", range.prefix, "string");
-  if (!range.prefix && options.all !== true)
-    throw cannotUse("deleteAll without a prefix: pass all: true if every key may be deleted");
-  warnOfBounds("deleteAll", range);
+  checkSelection(options);
   const batchOptions = pick(options, "namespace", "timeoutMs", "signal", "consistency", "sloppy");
   const retry = defaults.retries ? retryOn(time, batchOptions) : undefined;
   let deleted = 0;
@@ -96,18 +86,20 @@ export async function deleteRange(
   return deleted;
 }
 
-/**
- * A bound outside the prefix selects all of its keys or none. The warning quotes no key: it would then appear anew for
- * each prefix, and keys may be private.
- */
-function warnOfBounds(user: string, range: ListOptions): void {
+/** @throws TypeError for options that would delete more than the caller may have meant. */
+function checkSelection(options: DeleteAllOptions): void {
+  refuseUnknown("deleteAll", options, DELETE_ALL_OPTIONS);
+  const { prefix = "" } = options;
+  checkString("prefix", prefix);
+  if (prefix === "" && options.all !== true)
+    throw cannotUse("deleteAll without a prefix: pass all: true if every key may be deleted");
+  if (options.allowPartialPrefix !== true)
+    refusePartialPrefix(prefix, ", or pass allowPartialPrefix: true");
   for (const name of ["start", "end"] as const) {
-    const bound = range[name];
-    if (bound && !String(bound).startsWith(range.prefix ?? ""))
-      warnOnce(
-        `${user}'s ${name} does not begin with the prefix. It is a whole key: put the prefix first`,
-      );
+    if (name in options && options[name] === undefined)
+      throw cannotUse(`undefined as ${name} with deleteAll: for no bound, leave it out`);
   }
+  checkBounds("deleteAll", options);
 }
 
 /** Checks the options, and binds every request and pause to their signal. Sends nothing yet. */
@@ -130,7 +122,7 @@ function startJob(
     rateLimit.refresh(operations, limitsOf(range));
   const pace = rateLimit.pace(BULK_SHARE);
   let pages = 0;
-  const listPage = async (wanted: ListOptions) => {
+  const listPage = async (wanted: ListPageOptions) => {
     await refresh(++pages);
     await pace.turn(1);
     return await client.listPage(wanted);

@@ -114,6 +114,9 @@ function pageJson(keys: readonly object[], cursor: string | null): object {
 }
 
 function listInput(req: HttpRequest, query: Query): ListInput {
+  // An empty prefix or start selects what it says. No key is before an empty end, so a variable was unset.
+  if (query.get("end") === "")
+    throw invalid("Cannot take an empty end=: for no bound, leave it out");
   return {
     namespace: pathTail(req, KEYS_PREFIX),
     session: req.headers.get(SESSION_HEADER),

@@ -1,16 +1,16 @@
 /** Lists keys for a command that must end, although clients may append keys faster than it handles them. */
-import type { ListedKey, ListOptions, ListPage } from "../../client/contract/types.ts";
+import type { ListedKey, ListPage, ListPageOptions } from "../../client/contract/types.ts";
 import { pagesOf } from "../../client/operations/pages.ts";
 import { compareBytes, utf8Encode } from "../../core/base/bytes.ts";
 
-type FetchPage = (options: ListOptions) => Promise<ListPage<ListedKey>>;
+type FetchPage = (options: ListPageOptions) => Promise<ListPage<ListedKey>>;
 
 /**
  * Like `pagesOf`, but ends with the page that reaches the key which was last when the second page was due. A list does
  * not tell a new key from an overwritten one, so appends before that key are still listed.
  */
 export async function* boundedPagesOf(
-  wanted: ListOptions,
+  wanted: ListPageOptions,
   fetchPage: FetchPage,
 ): AsyncGenerator<ListPage<ListedKey>, void, void> {
   let lastKey: Uint8Array | undefined;
@@ -28,7 +28,7 @@ export async function* boundedPagesOf(
 }
 
 /** Empty if there is no key. */
-async function lastKeyOf(wanted: ListOptions, fetchPage: FetchPage): Promise<string> {
+async function lastKeyOf(wanted: ListPageOptions, fetchPage: FetchPage): Promise<string> {
   for await (const { keys } of pagesOf({ ...wanted, reverse: true }, fetchPage))
     if (keys[0] !== undefined) return keys[0].name;
   return "";

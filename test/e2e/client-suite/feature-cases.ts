@@ -50,7 +50,7 @@ export const FEATURE_CASES: Cases = {
     const keys = ["a", "b", "c", "d", "e"].map((name) => key + name);
     await Promise.all(keys.map((each) => gyre.put(each, "")));
     const listed = [];
-    for await (const { name } of gyre.list({ prefix: key, limit: 2 })) listed.push(name);
+    for await (const { name } of gyre.list({ prefix: key, pageSize: 2 })) listed.push(name);
     same(listed, keys);
   },
 

@@ -457,7 +457,7 @@ describe("against the real HTTP application", () => {
     for (const name of names) await client.put(name, "v");
     await client.put("q", "v");
     const listed: string[] = [];
-    for await (const { name } of client.list({ prefix: "p/", limit: 10 })) listed.push(name);
+    for await (const { name } of client.list({ prefix: "p/", pageSize: 10 })) listed.push(name);
     expect(listed).toEqual(names);
     expect(world.store.lists.length).toBe(3);
   });
@@ -467,7 +467,7 @@ describe("against the real HTTP application", () => {
     for (const name of [...names, "q"]) await client.put(name, "v");
     for (const reverse of [false, true]) {
       const listed: string[] = [];
-      for await (const { name } of client.list({ prefix: "p/", limit: 10, reverse })) {
+      for await (const { name } of client.list({ prefix: "p/", pageSize: 10, reverse })) {
         listed.push(name);
         world.advance(600_000);
       }

@@ -35,7 +35,7 @@ const CALLS: Record<string, (client: GyreClient, key: string, fail: Fail) => Pro
   "onProgress of count": (client, prefix, onProgress) => client.count({ prefix, onProgress }),
   "onProgress of deleteAll": async (client, prefix, onProgress) => {
     await client.put(prefix, "v");
-    return await client.deleteAll({ prefix, onProgress });
+    return await client.deleteAll({ prefix, allowPartialPrefix: true, onProgress });
   },
   "an upload's iterator": (client, key, fail) => client.put(key, failing(fail)),
   "an upload's stream": (client, key, pull) => client.put(key, new ReadableStream({ pull })),

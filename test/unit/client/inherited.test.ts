@@ -48,7 +48,7 @@ test("every page of a list has the inherited options", async () => {
   for (const key of ["a1", "a2", "a3", "b"]) await client.put(key, "v");
   sent.length = 0;
   const names: string[] = [];
-  for await (const { name } of client.list(Object.create({ prefix: "a", limit: 1 })))
+  for await (const { name } of client.list(Object.create({ prefix: "a", pageSize: 1 })))
     names.push(name);
   expect(names).toEqual(["a1", "a2", "a3"]);
   for (const { target } of sent) expect(target).toContain("prefix=a&limit=1");

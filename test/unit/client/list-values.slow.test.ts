@@ -58,9 +58,9 @@ describe("a list with values", () => {
     await cluster.run(() => client.put(`model:${seed};`, "outside"));
     const model = await cluster.run(() => fill(client, prefix, seed));
     const names = [...model.keys()].sort();
-    const [reverse, limit] = seed === 1 ? [false, 1000] : [true, 3];
+    const [reverse, pageSize] = seed === 1 ? [false, 1000] : [true, 3];
     const all = await cluster.run(() =>
-      listAll(client, { prefix, reverse, limit, conflict: "siblings" }),
+      listAll(client, { prefix, reverse, pageSize, conflict: "siblings" }),
     );
     expect(
       all.map((item) => [item.name, item.values.map((one) => one.text()), item.siblings]),
@@ -98,7 +98,7 @@ describe("a list with values", () => {
         }
       };
       const [all] = await cluster.run(() =>
-        Promise.all([listAll(client, { prefix, limit: 3 }), write(), write()]),
+        Promise.all([listAll(client, { prefix, pageSize: 3 }), write(), write()]),
       );
       const listed = all.map((item) => item.name);
       expect(listed).toEqual([...new Set(listed)].sort());

@@ -1,6 +1,8 @@
 /** Creating namespaces, and the error for a missing one. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import type { GyreClient, GyreError } from "../../../src/client/client.ts";
+import type { Namespace, Placement } from "../../../src/client/contract/types.ts";
+import { otherPlacement } from "../../../src/client/operations/namespace-differences.ts";
 import { ClientCluster } from "../../support/client-cluster.ts";
 import { broken } from "../../support/client-net.ts";
 import { reasonOf } from "../../support/client-world.ts";
@@ -26,7 +28,7 @@ claim("a created namespace has its settings, and works at once on every node", a
 
 claim("ensureNamespace only reads a namespace that exists, and refuses another kind", async () => {
   const client = cluster.client();
-  const found = await client.ensureNamespace("atomic", { kind: "atomic", defaultTtlSeconds: 9 });
+  const found = await client.ensureNamespace("atomic", { kind: "atomic", defaultTtlSeconds: 0 });
   expect(found).toMatchObject({ name: "atomic", kind: "atomic", defaultTtlSeconds: 0 });
   expect((await client.ensureNamespace("counters", { kind: "counters" })).windowSeconds).toBe(3600);
   expect((await errorOf(client.ensureNamespace("atomic"))).code).toBe("kind_fixed");
@@ -55,6 +57,62 @@ claim("ensureNamespace refuses another rule for partition keys, if it is given o
     const error = await errorOf(client.ensureNamespace(name, { partitionKey: rule }));
     expect(error.code).toBe("partition_key_fixed");
   }
+});
+
+claim("ensureNamespace refuses another placement, if it is given one", async () => {
+  const client = cluster.client();
+  const { placement } = await client.ensureNamespace("default");
+  await client.createNamespace("pair", { policy: { n: 2 } });
+  for (const policy of [{ n: 2 }, "n=2", undefined])
+    await client.ensureNamespace("pair", { policy });
+  await client.ensureNamespace("default", { policy: placement ?? expect.unreachable() });
+  for (const policy of [{ n: 3 }, { regions: { eu: 2 } }, "default"])
+    expect((await errorOf(client.ensureNamespace("pair", { policy }))).code).toBe("policy_fixed");
+});
+
+test.each<[Placement, string, Placement, boolean]>([
+  [{ n: 2 }, "n=2", { n: 3 }, true],
+  [{ regions: { us: 1, eu: 1 } }, "eu=1,us=1", { regions: { eu: 2, us: 1 } }, true],
+  [{ regions: { eu: 1 } }, "eu=1", { regions: { eu: 1, us: 1 } }, false],
+  [{ regions: { eu: 1 } }, "eu=1", { n: 1 }, false],
+  [{ regions: { eu: 3 } }, "default", { regions: { eu: 1 } }, false],
+])("%j is met by the policy %s after a change to %j: %j", (asked, policy, placement, isMet) => {
+  expect(otherPlacement({ policy, placement } as Namespace, asked) === undefined).toBe(isMet);
+});
+
+claim("ensureNamespace refuses each other setting, but no other limit", async () => {
+  const client = cluster.client();
+  const settings = {
+    conflict: "siblings",
+    consistency: "all",
+    defaultTtlSeconds: 60,
+    maxAgeSeconds: 5,
+    strict: true,
+    protected: true,
+    auditWrites: true,
+  } as const;
+  const limits = { valueBytesMax: 2 ** 20, bytesMax: 2 ** 30, requestsPerSecondPerNode: 1000 };
+  const all = { ...settings, ...limits };
+  for (let start = 0; start < 2; start++)
+    expect(await client.ensureNamespace("tuned", all)).toMatchObject(all);
+  for (const [name, value] of Object.entries(settings)) {
+    const { code, message } = await errorOf(client.ensureNamespace("default", { [name]: value }));
+    expect([code, message]).toEqual(["settings_differ", expect.stringContaining(`${name}:`)]);
+  }
+  expect((await client.ensureNamespace("default", limits)).bytesMax).toBeNull();
+});
+
+claim("ensureNamespace waits for the settings of a namespace that is being created", async () => {
+  const [client, other] = [cluster.client(), cluster.client()];
+  await other.createNamespace("young");
+  client.intercept = async (_request, deliver) => {
+    const response = await deliver();
+    const headers = { "content-type": "application/json" };
+    const put = { method: "PUT", target: "/v1/namespaces/young", headers } as const;
+    await other.send({ ...put, body: '{"strict":true}', repeatable: true, accept: [200] });
+    return response;
+  };
+  expect((await client.ensureNamespace("young", { strict: true })).strict).toBe(true);
 });
 
 claim("ensureNamespace creates transactions, and refuses a namespace without them", async () => {
@@ -90,8 +148,9 @@ claim("a namespace that another program creates first keeps its settings", async
       return await deliver();
     });
   race("raced");
-  const found = await client.ensureNamespace("raced", { defaultTtlSeconds: 2 });
-  expect(found.defaultTtlSeconds).toBe(1);
+  const error = await errorOf(client.ensureNamespace("raced", { defaultTtlSeconds: 2 }));
+  expect(error.code).toBe("settings_differ");
+  expect((await client.ensureNamespace("raced")).defaultTtlSeconds).toBe(1);
   race("lost");
   expect((await errorOf(client.createNamespace("lost"))).code).toBe("namespace_exists");
 });

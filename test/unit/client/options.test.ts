@@ -2,7 +2,6 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import { createClient, type ListOptions } from "../../../src/client/client.ts";
 import { type ClientScene, createClientScene, reasonOf } from "../../support/client-world.ts";
-import { firstWarningsOf } from "../../support/warnings.ts";
 
 let scene: ClientScene;
 
@@ -134,16 +133,9 @@ describe("an unknown option", () => {
     expect(String(await reasonOf(created))).toContain("colour");
   });
 
-  test("is not one that is undefined, the urgency of a lock, or a setting that only the node knows", async () => {
-    const settings: object = {
-      bytesMax: 1,
-      requestsPerSecondPerNode: 1,
-      protected: true,
-      auditWrites: true,
-    };
+  test("is not one that is undefined, or the urgency of a lock", async () => {
     await scene.client.put("k", "1", { ttlMs: undefined } as object);
     expect(await scene.client.getText("k", { urgent: true } as object)).toBe("1");
-    await scene.client.ensureNamespace("default", settings);
   });
 });
 
@@ -171,14 +163,26 @@ describe("a list", () => {
       expect(await reasonOf(names(options as ListOptions))).toBeInstanceOf(TypeError);
   });
 
-  test("goes on past limit, and warns only then", async () => {
-    const within = async () => [
-      await names({ limit: 5 }),
-      await names({ limit: 2, maxKeys: 4 }),
-      await names({ pageSize: 2 }),
-    ];
-    expect(await firstWarningsOf(within)).toEqual([]);
-    const past = async () => expect(await names({ limit: 4 })).toEqual(KEYS);
-    expect(await firstWarningsOf(past)).toEqual([expect.stringContaining("maxKeys")]);
+  test("refuses limit, names both of its meanings, and sends nothing", async () => {
+    for (const options of [{ limit: 2 }, { limit: 2, maxKeys: 4 }, Object.create({ limit: 0 })]) {
+      const error = await reasonOf(names(options));
+      expect(error).toBeInstanceOf(TypeError);
+      expect(String(error)).toMatch(/maxKeys.*pageSize/);
+    }
+    expect(await reasonOf(scene.client.listPage({ limit: 2, pageSize: 3 }))).toBeInstanceOf(
+      TypeError,
+    );
+    expect(scene.sent).toEqual([]);
+    expect((await scene.client.listPage({ limit: 2 })).keys).toHaveLength(2);
+  });
+
+  test("refuses an empty end, which would be no bound, and begins at an empty start", async () => {
+    expect(await reasonOf(names({ end: "" }))).toBeInstanceOf(TypeError);
+    expect(await names({ prefix: "", start: "" })).toEqual(KEYS);
+  });
+
+  test("with an empty end is refused by the node too, for the clients that send it", async () => {
+    const request = { method: "GET", target: "/v1/keys/default?end=", repeatable: true } as const;
+    expect((await scene.client.send({ ...request, accept: [200, 400] })).status).toBe(400);
   });
 });

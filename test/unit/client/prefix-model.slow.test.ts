@@ -104,7 +104,8 @@ async function check(namespace: string, given: Scenario): Promise<void> {
     ),
   );
   await cluster.sleep(SETTLE_MS);
-  const { prefix, start, end, conflict, rivals } = given;
+  const { prefix, conflict, rivals } = given;
+  const [start, end] = [given.start, given.end].map((bound) => bound && prefix + bound);
   const isBefore = (a: string, b: string) => Buffer.compare(Buffer.from(a), Buffer.from(b)) < 0;
   const isInRange = (key: string) =>
     key.startsWith(prefix) && !isBefore(key, start ?? "") && (!end || isBefore(key, end));
@@ -112,21 +113,22 @@ async function check(namespace: string, given: Scenario): Promise<void> {
   const listed = stored.filter((key) => isInRange(key) && (conflict || model.get(key) !== "raced"));
   const range = {
     prefix: root + prefix,
-    start: start && root + start,
-    end: end && root + end,
+    ...(start && { start: root + start }),
+    ...(end && { end: root + end }),
     conflict,
   };
+  const deletion = { ...range, allowPartialPrefix: prefix === "a" };
   const client = clientOf(namespace, given);
   expect(await client.count(range)).toBe(listed.length);
 
   const mayWrite = given.rights !== "lister";
   if (!mayWrite && listed.length > 0)
-    expect(await reasonOf(client.deleteAll(range))).toMatchObject({ code: "forbidden" });
+    expect(await reasonOf(client.deleteAll(deletion))).toMatchObject({ code: "forbidden" });
   const rivalry = rivals.map(async ({ key, atMs, deletes }) => {
     await cluster.sleep(atMs);
     await (deletes ? owner.delete(root + key) : write(owner, root + key));
   });
-  const number = await (mayWrite ? client.deleteAll(range) : client.count(range));
+  const number = await (mayWrite ? client.deleteAll(deletion) : client.count(range));
   await Promise.all(rivalry);
   const contested = new Set(rivals.map(({ key }) => key));
   const calm = (keys: Iterable<string>) => [...keys].filter((key) => !contested.has(key));
@@ -145,7 +147,7 @@ async function check(namespace: string, given: Scenario): Promise<void> {
   }
   if (!mayWrite) return;
   await cluster.sleep(SETTLE_MS);
-  expect(await client.deleteAll(range)).toBeLessThanOrEqual(contested.size);
+  expect(await client.deleteAll(deletion)).toBeLessThanOrEqual(contested.size);
   expect(await client.count(range)).toBe(0);
 }
 

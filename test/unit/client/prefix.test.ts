@@ -5,16 +5,15 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { type ClientOptions, createClient, GyreError } from "../../../src/client/client.ts";
 import { reasonOf } from "../../support/client-world.ts";
-import { firstWarningsOf } from "../../support/warnings.ts";
 
 const PAGE_KEYS = 1_000;
-const prefix = "k";
+const prefix = "k:";
 const DELETED = { status: 204 };
 const failed = (status: number, code: string) => ({ status, error: { code } });
 const refusal = (status: number, code: string, headers = {}) =>
   Response.json({ type: "/docs#", code }, { status, headers });
 
-/** A node with the keys k0, k1 and so on, of which it stores nothing. */
+/** A node with the keys k:0, k:1 and so on, of which it stores nothing. */
 function open(keyCount: number, options: Partial<ClientOptions> = {}, padding = "") {
   const node = {
     nowMs: 0,
@@ -28,7 +27,7 @@ function open(keyCount: number, options: Partial<ClientOptions> = {}, padding = 
   };
   const page = (from: number): object => {
     const length = Math.min(PAGE_KEYS, keyCount - from);
-    const keys = Array.from({ length }, (_, i) => ({ name: `k${from + i}${padding}`, size: 1 }));
+    const keys = Array.from({ length }, (_, i) => ({ name: `k:${from + i}${padding}`, size: 1 }));
     const complete = from + length === keyCount;
     return { keys, complete, ...(!complete && { cursor: String(from + length) }) };
   };
@@ -58,21 +57,26 @@ function open(keyCount: number, options: Partial<ClientOptions> = {}, padding = 
 }
 
 describe.each(["count", "deleteAll"] as const)("%s", (method) => {
-  test.each<[object, string[]]>([
-    [{ prefix, start: "2026" }, ["start"]],
-    [{ prefix, start: "k1", end: "z" }, ["end"]],
-    [{ prefix: "key:", start: "k", end: "l" }, ["start", "end"]],
-    [{ prefix, start: "k", end: "k9" }, []],
-    [{ prefix, start: "", end: undefined }, []],
-    [{ start: "a", end: "z", ...(method === "deleteAll" && { all: true }) }, []],
-  ])("warns once of each bound outside the prefix, and runs (%#)", async (options, bounds) => {
+  test.each<[object, string]>([
+    [{ prefix, start: "2026" }, "this start"],
+    [{ prefix, start: "k:1", end: "z" }, "this end"],
+    [{ prefix: "key:", start: "k" }, "this start"],
+    [{ prefix, start: "" }, "empty start"],
+    [{ prefix, end: "" }, "empty end"],
+    [{ prefix, end: 7 }, "as end"],
+  ])("refuses a bound that is empty or outside the prefix (%#)", async (options, words) => {
+    const { client, node } = open(3);
+    const error = await reasonOf(client[method](options));
+    expect(error).toBeInstanceOf(TypeError);
+    expect(String(error)).toContain(words);
+    expect(node.sent).toEqual([]);
+  });
+
+  test("takes bounds within the prefix, and any without one", async () => {
     const { client } = open(3);
-    const warnings = await firstWarningsOf(async () => {
-      expect([await client[method](options), await client[method](options)]).toEqual([3, 3]);
-    });
-    expect(warnings).toEqual(
-      bounds.map((name) => expect.stringContaining(`${method}'s ${name} does not begin`)),
-    );
+    expect(await client[method]({ prefix, start: prefix, end: "k:9" })).toBe(3);
+    const all = method === "deleteAll" && { all: true };
+    expect(await client[method]({ start: "a", end: "z", ...all })).toBe(3);
   });
 });
 
@@ -85,6 +89,10 @@ describe("deleteAll", () => {
     ["k", "prefix"],
     [{ prefix: null, all: true }, "prefix"],
     [{ prefix: 4 }, "prefix"],
+    [{ prefix: "user:4" }, "allowPartialPrefix: true"],
+    [{ prefix: "user:4", all: true, allowPartialPrefix: "false" }, "separator"],
+    [{ prefix, end: undefined }, "undefined as end"],
+    [Object.create({ prefix, start: undefined }), "undefined as start"],
     [{ prefix, limit: 10 }, "limit"],
     [{ prefix, match: "k*z" }, "match"],
     [Object.create({ prefix, dryRun: true }), "dryRun"],
@@ -98,6 +106,12 @@ describe("deleteAll", () => {
     expect(node.sent).toEqual([]);
   });
 
+  test("takes a prefix that ends in a letter if it is asked to, as count always does", async () => {
+    const { client } = open(3);
+    expect(await client.count({ prefix: "k", end: undefined })).toBe(3);
+    expect(await client.deleteAll({ prefix: "k", allowPartialPrefix: true })).toBe(3);
+  });
+
   test("takes two requests for a few keys, and one for none", async () => {
     const [few, none] = [open(8), open(0)];
     expect(await few.client.deleteAll({ all: true })).toBe(8);
@@ -107,10 +121,10 @@ describe("deleteAll", () => {
 
   test("passes on inherited options, and only those that each route takes", async () => {
     const { client, node } = open(1_001);
-    const options = { namespace: "n", prefix, end: "l", consistency: "all", sloppy: false };
+    const options = { namespace: "n", prefix, end: "k:9", consistency: "all", sloppy: false };
     await client.deleteAll(Object.create({ ...options, all: true, conflict: "siblings" }));
     expect([...node.queries]).toEqual([
-      "/v1/keys/n?prefix=k&end=l&conflict=siblings&consistency=all",
+      "/v1/keys/n?prefix=k%3A&end=k%3A9&conflict=siblings&consistency=all",
       "/v1/namespaces/n",
       "/v1/batch/n?consistency=all&sloppy=false",
     ]);
@@ -118,7 +132,7 @@ describe("deleteAll", () => {
 
   test("rejects with a key's error, after it has reported the others of that batch", async () => {
     const { client, node } = open(2_000);
-    node.resultOf = (key) => (key === "k300" ? failed(403, "forbidden") : DELETED);
+    node.resultOf = (key) => (key === "k:300" ? failed(403, "forbidden") : DELETED);
     const progress: number[] = [];
     const error = await reasonOf(client.deleteAll({ prefix, onProgress: (n) => progress.push(n) }));
     expect(error).toBeInstanceOf(GyreError);

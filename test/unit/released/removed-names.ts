@@ -10,6 +10,10 @@ export interface Removal {
 
 export const REMOVALS: readonly Removal[] = [
   {
+    names: /^export gyre\/client List(?:Values)?Options\.limit$/,
+    reason: "It was the size of a page, but programs took it for the length of the list",
+  },
+  {
     names: /^export gyre\/keyv Keyv[56]Store\..*\.placeholder$/,
     reason:
       "An internal option, which stored content for adapters that could not read large values",

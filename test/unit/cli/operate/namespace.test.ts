@@ -106,8 +106,12 @@ describe("gyre namespace", () => {
     await platform.run("namespace", "create", "shop", "--strict", "true");
     expect(await platform.run("namespace", "create", "shop", "--strict", "false")).toBe(1);
     expect(platform.errText()).toContain("gyre namespace set shop");
-    const again = ["namespace", "create", "shop", "--strict", "false", "--if-missing", "--json"];
-    expect(await platform.run(...again)).toBe(0);
+    const again = ["namespace", "create", "shop", "--if-missing", "--json"];
+    expect(await platform.run(...again, "--strict", "false")).toBe(1);
+    expect(platform.errText()).toContain("strict: true instead of false");
+    expect(await platform.run(...again, "--policy", "eu=1")).toBe(1);
+    expect(platform.errText()).toContain("policy_fixed");
+    expect(await platform.run(...again, "--strict", "true", "--bytes-max", "1GiB")).toBe(0);
     expect(JSON.parse(platform.outText())).toMatchObject({ name: "shop", strict: true });
   });
 
