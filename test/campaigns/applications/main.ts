@@ -65,7 +65,7 @@ try {
   const { rtt: roundTripMs, calls: callsPerStep } = values;
   const parts = await runApplications(
     { ...values, roundTripMs, callsPerStep, released },
-    console.log,
+    (line) => console.log(`${Math.round(performance.now() / 1000)} s: ${line}`),
   );
   for (const part of parts) show(part);
   const failed = parts.filter(({ faults }) => faults.length > 0);

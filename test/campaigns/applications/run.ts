@@ -105,6 +105,7 @@ class Run {
 
   async play(): Promise<Part[]> {
     await Promise.race([this.#steps(), this.#failure.promise]);
+    this.#say("Waiting for the hints, and reading all keys");
     await until(
       "all hints to be delivered",
       async () => (await this.#deployment.metric("gyre_hints")) === 0 || undefined,
@@ -131,6 +132,7 @@ class Run {
       await Promise.all([woken, this.#untilReaped().then(() => this.#restartAll(load))]);
     }
     await this.#step(load);
+    this.#say("Finishing the stories");
     await Promise.all(this.#loads.map((each) => each.end()));
   }
 
