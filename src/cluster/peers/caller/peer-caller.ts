@@ -178,6 +178,9 @@ export class PeerCaller {
     try {
       await this.#open();
       await this.#check();
+    } catch (error) {
+      // The check's probe may have arrived, but none of the messages that wait for it was sent.
+      throw error instanceof PeerError && error.outcome === "timeout" ? notSent(error) : error;
     } finally {
       this.#greeting = undefined;
     }

@@ -65,6 +65,17 @@ test("a failed check sends nothing, and is repeated for the next message", async
   expect(asked).toBe(3);
 });
 
+// A conditional write that a node forwarded just after its restart was reported as perhaps stored.
+test("a message whose check has timed out counts as certainly not sent", async () => {
+  const { client } = pair(() => Promise.reject(new PeerError("timeout", "timeout", "No answer")));
+  for (const queue of [DIRECT, BATCH]) {
+    await expect(client.send(BOB, MESSAGES.write, [1], queue)).rejects.toMatchObject({
+      outcome: "unreachable",
+      code: "timeout",
+    });
+  }
+});
+
 /** What the check finds for these responses. */
 async function found(
   respond: () => WireFields,
