@@ -63,9 +63,8 @@ if (released === null) {
 }
 try {
   const { rtt: roundTripMs, calls: callsPerStep } = values;
-  const parts = await runApplications(
-    { ...values, roundTripMs, callsPerStep, released },
-    (line) => console.log(`${Math.round(performance.now() / 1000)} s: ${line}`),
+  const parts = await runApplications({ ...values, roundTripMs, callsPerStep, released }, (line) =>
+    console.log(`${Math.round(performance.now() / 1000)} s: ${line}`),
   );
   for (const part of parts) show(part);
   const failed = parts.filter(({ faults }) => faults.length > 0);
