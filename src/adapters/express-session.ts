@@ -2,7 +2,7 @@
 
 import { checkType, wrongType } from "../client/contract/checks.ts";
 import type { SessionRequest } from "./express-session/logouts.ts";
-import type { SessionData } from "./express-session/saves.ts";
+import type { SessionData } from "./express-session/edits.ts";
 import { Sessions } from "./express-session/sessions.ts";
 import { AtomicKeyspace } from "./keyspace/atomic-keyspace.ts";
 import type { KeyspaceOptions, OwnOptions } from "./keyspace/keyspace.ts";

@@ -24,6 +24,8 @@ export interface Session {
 
 /** `updatedAt` comes from the clock of an application server, before its update. Closer times do not tell the order. */
 const ORDER_MARGIN_MS = 1_000;
+/** Of two overlapping renewals whose expiries are closer than this, the second is dropped. */
+const RENEWALS_APART_MS_MIN = 60_000;
 
 export function fieldsIn(text: string | undefined): Fields | undefined {
   const value = parse(text);
@@ -64,9 +66,22 @@ export function mergeSessions(base: Session | undefined, mine: Session, stored: 
   const { user: _user, userInDoubtAt: _userInDoubtAt, ...others } = mine;
   return {
     ...others,
-    session: mergeFields((base ?? stored).session, mine.session, stored.session),
+    session: mergeFields(
+      (base ?? stored).session,
+      withoutRepeat(base, mine, stored),
+      stored.session,
+    ),
     ...mergeUsers(base, mine, stored),
   };
+}
+
+/** A page's many requests all make the daily renewal. The first one is enough, and the others then need no write. */
+function withoutRepeat(base: Session | undefined, mine: Session, stored: Session): Fields {
+  const { expiresAt, updatedAt } = stored.session;
+  const apartMs = Date.parse(String(mine.session["expiresAt"])) - Date.parse(String(expiresAt));
+  const isRenewed = base !== undefined && base.session["expiresAt"] !== expiresAt;
+  if (!(isRenewed && Math.abs(apartMs) < RENEWALS_APART_MS_MIN)) return mine.session;
+  return { ...mine.session, expiresAt, updatedAt };
 }
 
 /** Keeps a copy only if it is surely the newer one, because the other may hold a role that has been taken away. */

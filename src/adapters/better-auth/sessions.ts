@@ -83,6 +83,7 @@ export class Sessions {
       const current = sessionIn(key, textIn(stored));
       if (current !== undefined) {
         const merged = mergeSessions(base, mine, current);
+        if (base !== undefined && isSame(merged, current)) return undefined;
         const { expiresAt } = merged.session;
         const isMine = expiresAt === mine.session["expiresAt"];
         const leftMs = isMine ? ttlMs : new Date(expiresAt as string).getTime() - Date.now();

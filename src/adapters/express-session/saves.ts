@@ -1,37 +1,28 @@
 /** Writes what a request has changed in its session, and leaves the rest as other requests have stored it. */
-import { wrongType } from "../../client/contract/checks.ts";
 import { fromUtf8 } from "../../client/contract/wire.ts";
 import type { AtomicKeyspace, Change } from "../keyspace/atomic-keyspace.ts";
+import { ignore } from "../keyspace/failures.ts";
 import { hostDateOf } from "../keyspace/host-time.ts";
-import { type Fields, isSame, mergeFields } from "../keyspace/merge.ts";
-import type { Snapshot, Stored } from "../keyspace/values.ts";
+import { isSame } from "../keyspace/merge.ts";
+import { MISSING, type Snapshot, type Stored } from "../keyspace/values.ts";
+import {
+  apply,
+  type Edit,
+  likeSession,
+  type Parsed,
+  type SessionData,
+  withoutLifetime,
+} from "./edits.ts";
 
-export interface SessionData {
-  readonly cookie: { readonly expires?: Date | string | null | undefined };
-}
-
-/** A session as JSON has it. */
-interface Parsed extends Fields {
-  readonly cookie?: Cookie;
-}
-
-interface Cookie extends Fields {
-  readonly expires?: string | null | undefined;
-  /** The lifetime in ms, from which express-session renews `expires` at the end of each request. */
-  readonly originalMaxAge?: number | null | undefined;
-}
-
-export interface Save {
+export interface Save extends Edit {
   readonly id: string;
-  readonly session: SessionData;
-  /** The session's JSON at the time of the call. */
-  readonly text: string;
-  /** Its JSON when it was loaded, or last saved. Undefined if it is new. */
-  readonly base: string | undefined;
-  /** Its JSON at each later save whose outcome is unknown. A change since one of them must be written too. */
-  readonly attempts?: readonly string[] | undefined;
   /** What the key probably holds, which spares a read. */
   readonly snapshot?: Snapshot | undefined;
+}
+
+interface Queued {
+  joinable?: Save[];
+  readonly exists: Promise<boolean>;
 }
 
 export interface Lifetimes {
@@ -40,8 +31,6 @@ export interface Lifetimes {
   readonly followsCookie: boolean;
 }
 
-/** express-session computes a lifetime from two readings of the clock, so it drifts although nobody has set it. */
-const DRIFT_MS_MAX = 1_000;
 /**
  * A renewal is skipped if it gains less than this share of the lifetime, and less than this time. Each one makes the
  * saves that are under way start again, so a page's many requests would starve them.
@@ -52,6 +41,8 @@ const SKIPPED_MS_MAX = 1_000;
 export class Saves {
   readonly #keys: AtomicKeyspace;
   readonly #lifetimes: Lifetimes;
+  /** By id, the last write that is under way or waits for one. Saves can join it until it begins. */
+  readonly #queued = new Map<string, Queued>();
 
   constructor(keys: AtomicKeyspace, lifetimes: Lifetimes) {
     this.#keys = keys;
@@ -66,15 +57,46 @@ export class Saves {
     return session;
   }
 
-  /** Only a new session is created. Returns false if another one is gone. */
-  async save(save: Save): Promise<boolean> {
+  /** Merges too, because an application's own `genid` may give two requests the same new id. */
+  async create(save: Save): Promise<void> {
+    const change = (stored: Stored | undefined): Change =>
+      stored ? this.#changeOf([save], stored) : this.whole(save);
+    await this.#keys.update(save.id, change, MISSING);
+  }
+
+  /**
+   * Returns false if the session is gone. Saves that arrive during a write share the next one. Each on its own would
+   * take a round of compare-and-swap, and the last of a page's many requests would time out.
+   */
+  save(save: Save): Promise<boolean> {
+    const { id } = save;
+    const before = this.#queued.get(id);
+    if (before?.joinable) {
+      before.joinable.push(save);
+      return before.exists;
+    }
+    const saves = [save];
+    const write = async (): Promise<boolean> => {
+      await before?.exists.catch(ignore);
+      delete queued.joinable;
+      try {
+        return await this.#write(id, saves, before || saves.length > 1 ? undefined : save.snapshot);
+      } finally {
+        if (this.#queued.get(id) === queued) this.#queued.delete(id);
+      }
+    };
+    const queued: Queued = { joinable: saves, exists: write() };
+    this.#queued.set(id, queued);
+    return queued.exists;
+  }
+
+  async #write(id: string, saves: readonly Save[], known: Snapshot | undefined): Promise<boolean> {
     let exists = true;
     const change = (stored: Stored | undefined): Change => {
-      exists = stored !== undefined || save.base === undefined;
-      if (stored !== undefined) return this.#changeOf(save, stored);
-      return exists ? this.whole(save) : undefined;
+      exists = stored !== undefined;
+      return stored && this.#changeOf(saves, stored);
     };
-    await this.#keys.update(save.id, change, save.snapshot);
+    await this.#keys.update(id, change, known);
     return exists;
   }
 
@@ -89,22 +111,17 @@ export class Saves {
     await this.#keys.update(id, (stored) => stored && this.#renewal(stored, ttlMs));
   }
 
-  #changeOf(save: Save, stored: Stored): Change {
-    const [base, mine]: [Parsed, Parsed] = [JSON.parse(save.base ?? "{}"), JSON.parse(save.text)];
+  #changeOf(saves: readonly Save[], stored: Stored): Change {
     const current = this.parse(stored);
-    const now = withoutLifetime(current);
-    let [before, merged] = [withoutLifetime(base), now];
-    for (const text of [...(save.attempts ?? []), save.text]) {
-      const after = withoutLifetime(JSON.parse(text));
-      merged = mergeFields(before, after, merged);
-      before = after;
+    let [next, isSet] = [current, false];
+    for (const save of saves) {
+      const applied = apply(save, next);
+      next = applied.session;
+      isSet ||= applied.setsLifetime;
     }
-    const isSet = setsLifetime(base.cookie, mine.cookie, "req" in save.session);
-    const isRenewed = mine.cookie?.expires !== base.cookie?.expires;
-    const lifetime = isSet ? lifetimeOf(mine.cookie) : lifetimeOf(current.cookie, isRenewed);
-    const next = merged.cookie ? { ...merged, cookie: { ...merged.cookie, ...lifetime } } : merged;
-    const ttlMs = this.#lifetimes.ttlMsOf(likeSession(next, save.session));
-    if (!isSet && isSame(merged, now)) return this.#renewal(stored, ttlMs);
+    const ttlMs = this.#lifetimes.ttlMsOf(likeSession(next, saves[0]?.session.cookie));
+    if (!isSet && isSame(withoutLifetime(next), withoutLifetime(current)))
+      return this.#renewal(stored, ttlMs);
     return { value: JSON.stringify(next), ttlMs };
   }
 
@@ -119,50 +136,4 @@ export class Saves {
   #dateOf(expires: number): Date {
     return hostDateOf(this.#keys.connection.client, expires);
   }
-}
-
-/** @throws TypeError for a promise in it, which JSON would turn into an empty object, and so into a truthy user. */
-export function textOf(session: object): string {
-  return JSON.stringify(session, (name, value) => {
-    if (typeof value?.then !== "function") return value;
-    throw wrongType(`the session's field ${JSON.stringify(name)}`, value, "its result: await it");
-  });
-}
-
-function withoutLifetime(session: Parsed): Parsed {
-  if (!session.cookie) return session;
-  const { expires: _expires, originalMaxAge: _originalMaxAge, ...cookie } = session.cookie;
-  return { ...session, cookie };
-}
-
-function lifetimeOf(cookie: Cookie | undefined, isRenewed = false): Cookie {
-  const { expires, originalMaxAge } = cookie ?? {};
-  if (!(isRenewed && expires && originalMaxAge)) return { originalMaxAge, expires };
-  return { originalMaxAge, expires: new Date(Date.now() + originalMaxAge).toISOString() };
-}
-
-/** Whether the program has chosen another lifetime, as opposed to express-session renewing the old one. */
-function setsLifetime(
-  base: Cookie | undefined,
-  mine: Cookie | undefined,
-  isOfRequest: boolean,
-): boolean {
-  const [before, now] = [base?.originalMaxAge ?? undefined, mine?.originalMaxAge ?? undefined];
-  if (before === undefined || now === undefined)
-    return before !== now || (mine?.expires ?? null) !== (base?.expires ?? null);
-  if (Math.abs(now - before) > DRIFT_MS_MAX || now <= 0) return true;
-  // A request's cookie keeps its two fields in step. In the data from `store.get`, a program may change only one.
-  if (isOfRequest || mine?.expires === base?.expires) return false;
-  return !(Math.abs(Date.parse(mine?.expires ?? "") - Date.now() - now) <= DRIFT_MS_MAX);
-}
-
-/** Gives the cookie its class back, because a function as `ttl` may read `cookie.maxAge`. */
-function likeSession(parsed: Parsed, { cookie: model }: SessionData): SessionData {
-  if (!(parsed.cookie && model)) return parsed as SessionData;
-  const { expires, ...others } = parsed.cookie;
-  const cookie = Object.create(Object.getPrototypeOf(model));
-  return {
-    ...parsed,
-    cookie: Object.assign(cookie, { expires: expires && new Date(expires) }, others),
-  };
 }

@@ -2,10 +2,11 @@
 import { isObject } from "../../client/contract/checks.ts";
 import type { AtomicKeyspace } from "../keyspace/atomic-keyspace.ts";
 import { ignore, isAboveQuota, isTooLarge, isUncertain } from "../keyspace/failures.ts";
-import { MISSING, type Snapshot } from "../keyspace/values.ts";
+import { type Snapshot } from "../keyspace/values.ts";
 import { Logouts, type SessionRequest } from "./logouts.ts";
 import { type Origin, Origins } from "./origins.ts";
-import { type Lifetimes, type Save, Saves, type SessionData, textOf } from "./saves.ts";
+import { type Lifetimes, type Save, Saves } from "./saves.ts";
+import { type SessionData, textOf } from "./edits.ts";
 
 export class Sessions {
   readonly logouts: Logouts;
@@ -58,8 +59,7 @@ export class Sessions {
 
   async #set(id: string, session: SessionData, text: string): Promise<void> {
     const origin = this.#origins.of(id, session);
-    if (origin === undefined)
-      return await this.#create({ id, session, text, base: undefined, snapshot: MISSING });
+    if (origin === undefined) return await this.#create({ id, session, text, base: undefined });
     const exists = await this.#change(origin, session, text);
     // Either a logout, or the first save was lost. Only the first would be a success.
     if (!exists && origin.failure !== undefined) throw origin.failure;
@@ -85,7 +85,7 @@ export class Sessions {
     // Data that a program passes to the store by itself belongs to no request.
     if (req === undefined) return await this.#keys.set({ key: id, ...this.#saves.whole(save) });
     try {
-      await this.logouts.create(id, req, async () => void (await this.#saves.save(save)));
+      await this.logouts.create(id, req, () => this.#saves.create(save));
     } catch (failure) {
       if (isUncertain(failure)) this.#origins.note(session, { id, base: text, failure });
       throw failure;

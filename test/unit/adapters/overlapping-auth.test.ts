@@ -88,7 +88,7 @@ claim("so does one that leaves no marker, as that of 0.8.0", async (cluster) => 
   await signIn(one, "a");
   const renew = await begin(one, "a");
   await cluster.client().delete("bare:a");
-  await renew();
+  await renew({ session: { renewed: true } });
   expect(await one.get("a")).toBeNull();
 });
 
@@ -141,6 +141,25 @@ claim("a demotion holds against a sign-in that has read the user before", async 
   await one.set("a", sessionOf("a"), TTL);
   const { session, user } = await read(other, "a");
   expect([session.token, user]).toEqual(["a", undefined]);
+});
+
+claim("of many overlapping renewals one is written", async (cluster) => {
+  const client = cluster.client();
+  const storage = createSecondaryStorage({ client, prefix: "renewals:" });
+  await signIn(storage, "a");
+  const renewals = await Promise.all(Array.from({ length: 20 }, () => begin(storage, "a")));
+  let written = 0;
+  client.intercept = async ({ method }, deliver) => {
+    const response = await deliver();
+    if (method === "PUT" && response.ok) written++;
+    return response;
+  };
+  const endMs = Date.now() + TTL * 1000;
+  await Promise.all(
+    renewals.map((renew, i) => renew({ session: { expiresAt: new Date(endMs + i) } })),
+  );
+  expect(written).toBe(1);
+  expect((await read(storage, "a")).session).toHaveProperty("expiresAt");
 });
 
 claim("the time of a revocation never goes back", async (cluster) => {

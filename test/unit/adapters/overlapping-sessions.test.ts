@@ -71,12 +71,13 @@ claim("a slow save keeps a cart and a logout, in one process and in two", async 
   expect<unknown>(await fields()).toEqual({ cart: ["tea"], page: 2 });
 });
 
-claim("twenty concurrent saves all stay", async (cluster) => {
-  const { one, other, fields } = await start(cluster, "many");
-  const requests = await Promise.all(Array.from({ length: 20 }, (_, i) => (i % 2 ? one : other)()));
+claim("sixty concurrent saves all stay, and share their writes", async (cluster) => {
+  const { client, one, other, fields } = await start(cluster, "many");
+  const requests = await Promise.all(Array.from({ length: 60 }, (_, i) => (i % 2 ? one : other)()));
   await Promise.all(requests.map(({ save }, i) => save({ cart: [i] })));
   const { cart = [] }: { cart?: number[]; cookie: undefined } = await fields();
   expect(cart.toSorted((a, b) => a - b)).toEqual([...requests.keys()]);
+  expect(client.sent.filter(({ method }) => method === "PUT").length).toBeLessThan(10);
 });
 
 claim("a large session is merged too", async (cluster) => {
@@ -163,6 +164,16 @@ claim(
     expect(await requestsOf("touch")).toBe(1);
   },
 );
+
+claim("a cookie that ends with the browser does not undo a lifetime", async (cluster) => {
+  const { client, hoursLeft } = await start(cluster, "browser");
+  const { get, set, touch } = sessionsOf({ client });
+  await client.putJson("session:browser", { cookie: { expires: false, originalMaxAge: false } });
+  const [slow, quick] = [await get("browser"), await get("browser")];
+  await set("browser", Object.assign(quick as Session, { cookie: cookieOf(720 * HOUR_MS) }));
+  await touch("browser", slow as Session);
+  expect(await hoursLeft()).toBe(720);
+});
 
 claim("a promise in a session is refused", async (cluster) => {
   const { one, fields } = await start(cluster, "promise");
