@@ -54,7 +54,7 @@ export function refuseUnknown(user: string, options: unknown, known: Known): voi
  * Inherited properties and the getters of a class count. Its methods do not, and neither does an undefined value, which
  * asks for nothing. No getter is called, because it might throw.
  */
-export function unknownNames(options: unknown, known: Known): string[] {
+function unknownNames(options: unknown, known: Known): string[] {
   if (!isObject(options) || options === Object.prototype) return [];
   const own = Object.getOwnPropertyNames(options).filter((name) => {
     // The Object.prototype of another realm has `__proto__`, which is a getter.
@@ -65,7 +65,7 @@ export function unknownNames(options: unknown, known: Known): string[] {
   return own.concat(unknownNames(Object.getPrototypeOf(options), known));
 }
 
-export function adviceFor(unknown: string, known: Known): string {
+function adviceFor(unknown: string, known: Known): string {
   const names = Object.keys(known).filter((name) => known[name]);
   const given = unknown.toLowerCase().replace(/[-_]/g, "");
   const exact = names.find((name) => name.toLowerCase() === given);
