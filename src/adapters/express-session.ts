@@ -1,8 +1,8 @@
 /** The entry point of gyre/express-session. */
 
 import { checkType, wrongType } from "../client/contract/checks.ts";
-import type { SessionRequest } from "./express-session/logouts.ts";
 import type { SessionData } from "./express-session/edits.ts";
+import type { SessionRequest } from "./express-session/logouts.ts";
 import { Sessions } from "./express-session/sessions.ts";
 import { AtomicKeyspace } from "./keyspace/atomic-keyspace.ts";
 import type { KeyspaceOptions, OwnOptions } from "./keyspace/keyspace.ts";

@@ -2,11 +2,11 @@
 import { isObject } from "../../client/contract/checks.ts";
 import type { AtomicKeyspace } from "../keyspace/atomic-keyspace.ts";
 import { ignore, isAboveQuota, isTooLarge, isUncertain } from "../keyspace/failures.ts";
-import { type Snapshot } from "../keyspace/values.ts";
+import type { Snapshot } from "../keyspace/values.ts";
+import { type SessionData, textOf } from "./edits.ts";
 import { Logouts, type SessionRequest } from "./logouts.ts";
 import { type Origin, Origins } from "./origins.ts";
 import { type Lifetimes, type Save, Saves } from "./saves.ts";
-import { type SessionData, textOf } from "./edits.ts";
 
 export class Sessions {
   readonly logouts: Logouts;
