@@ -95,7 +95,7 @@ test("the namespace's own consistency counts too, also for reads that share a ba
   await append("old", near);
   expect(conditions).toEqual([null, null]);
   await append("far", { ...near, consistency: "quorum" });
-  expect(conditions[2]).toStartWith('"');
+  expect(conditions[2]).toMatch(/^"/);
   const shared = connect({ coalesce });
   const read = Promise.withResolvers<void>();
   const slow = async (): Promise<string[]> => {
