@@ -180,7 +180,7 @@ export class Store {
   }
 
   #withClock(fetch: TestStore["fetch"]): TestStore["fetch"] {
-    return Object.assign(fetch, { gyreWorld: this.#time.world });
+    return Object.assign(fetch, { gyreWorld: { ...this.#time.world, sendsOnce: true } });
   }
 
   async #run<T>(method: string, work: () => Promise<T>): Promise<T> {

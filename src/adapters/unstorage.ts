@@ -1,7 +1,7 @@
 /** The entry point of gyre/unstorage: a driver for unstorage, and with it for Nitro, Nuxt and Astro. */
 import { checkFunction } from "../client/contract/checks.ts";
 import type { GyreClient, PutValue } from "../client/contract/types.ts";
-import { type Bytes, fromBase64, fromUtf8, toBytes } from "../client/contract/wire.ts";
+import { type Bytes, fromBase64, fromUtf8, ownBytes, toBytes } from "../client/contract/wire.ts";
 import { worldOf } from "../client/coordination/algorithm.ts";
 import { wallMsOf } from "../client/transport/system-world.ts";
 import { type ChangeListener, followChanges } from "./keyspace/changes.ts";
@@ -90,7 +90,8 @@ export function createDriver(options: DriverOptions): Driver {
     throw new RangeError(`Cannot use ${options.ttl} as ttl: want 0 or more seconds`);
   const entryOf = (key: string, value: PutValue, given: SetOptions | undefined): Entry => ({
     key,
-    value,
+    // The caller may reuse its buffer while the write waits.
+    value: typeof value === "string" ? value : ownBytes(value),
     ttlMs: ttlMsOf(given) ?? defaultTtlMs,
     metadata: metadataOf(given, Boolean(options.largeValues) && mayBeChunked(key, value)),
     contentType:

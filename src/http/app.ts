@@ -37,6 +37,7 @@ import {
 } from "./message/paths.ts";
 import { PauseBacklog } from "./message/pause-backlog.ts";
 import { HttpProblem } from "./message/problem.ts";
+import { ECHO_HEADER, withEcho } from "./request/echo.ts";
 import { parseQuery, targetOf } from "./request/target.ts";
 import { parseTimeout } from "./request/timeout.ts";
 import { Representations } from "./response/representation.ts";
@@ -268,6 +269,8 @@ function createRequestOpener(deps: HttpDeps, { bodies, backlog }: RequestState):
       const cors = guard.check(url, method, req.headers, req.isHttps);
       const routedBy = method === "OPTIONS" ? null : req.headers.get(LAYOUT_HEADER);
       req.responseHeaders = routedBy === null ? cors : withNewerLayout(deps, routedBy, cors);
+      const echo = req.headers.get(ECHO_HEADER);
+      if (echo !== null) req.responseHeaders = withEcho(echo, req.responseHeaders);
       const timeout = req.headers.get(TIMEOUT_HEADER);
       if (timeout !== null) parseTimeout(timeout);
       if (method !== "OPTIONS" || cors === null) return req;

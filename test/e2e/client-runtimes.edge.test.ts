@@ -8,14 +8,30 @@ import { ask, until } from "../support/harness/requests.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
 import { SHARING_CASE } from "./client-suite/coalesce-cases.ts";
 import { ControlServer } from "./client-suite/control.ts";
-import { BLACK_HOLE_CASE, CELLS } from "./client-suite/failover-cases.ts";
+import { BLACK_HOLE_CASE, CELLS, FAILOVER_CASES } from "./client-suite/failover-cases.ts";
+import {
+  type Http2Proxy,
+  makeProxyCertificate,
+  PROXY_NAMES,
+  startHttp2Proxy,
+} from "./client-suite/http2-proxy.ts";
 import { NAMESPACES } from "./client-suite/protocol.ts";
 import { ROUTING_CASE } from "./client-suite/routing-cases.ts";
-import { type ClientRuntime, RUNTIMES, type Runner } from "./client-suite/runtimes.ts";
+import {
+  type ClientRuntime,
+  http2Runtimes,
+  RUNTIMES,
+  type Runner,
+} from "./client-suite/runtimes.ts";
 import { CASES } from "./client-suite/suite.ts";
 
 /** Selects the random faults. It does not repeat the timing of concurrent writers. */
 const SEED = Number(process.env["PROPERTY_SEED"] ?? 1);
+
+/** With PROXY_OUTAGES=all, every outage is tried behind the proxies. A black hole takes 20 s for each. */
+const PROXIED_CASES = Object.keys(FAILOVER_CASES).filter(
+  (name) => process.env["PROXY_OUTAGES"] === "all" || /refused|reset|521/.test(name),
+);
 
 const [controlPort = 0] = await freePorts(1);
 const { remove, ...release } = nodesOfClientSuite();
@@ -68,7 +84,8 @@ async function failureOf(
 ): Promise<string | undefined> {
   const runner = runners.get(runtime) ?? runtime.start(bundlePath, control.url);
   runners.set(runtime, runner);
-  const urls = { controlUrl: control.url, nodeUrl: cluster.node(0).url };
+  const nodeUrl = control.proxyUrl ? await control.openRelay({}) : cluster.node(0).url;
+  const urls = { controlUrl: control.url, nodeUrl };
   const job = { name, traits: runtime.traits, seed: SEED, prefix, ...urls };
   const { failure, figures } = await (await runner).run(job);
   if (figures !== undefined) console.log(figures);
@@ -102,4 +119,21 @@ test(`on every runtime, ${BLACK_HOLE_CASE}`, async () => {
     await Promise.race([run, until(`the calls of ${runtime.name} to be under way`, isWaiting)]);
   }
   expect((await Promise.all(runs)).flat()).toEqual([]);
+});
+
+const HTTP2_RUNTIMES = http2Runtimes(makeProxyCertificate(cluster.directory));
+
+describe.each([...PROXY_NAMES])("behind %s with HTTP/2", (proxyName) => {
+  let started: Promise<Http2Proxy> | undefined;
+  afterAll(async () => await (await started?.catch(() => undefined))?.close());
+
+  for (const runtime of HTTP2_RUNTIMES) {
+    test.each(PROXIED_CASES)(`on ${runtime.name}, %s`, async (name) => {
+      started ??= startHttp2Proxy(proxyName, cluster.directory);
+      const proxy = await started;
+      control.proxyUrl = proxy.url;
+      expect(await failureOf(runtime, name)).toBeUndefined();
+      expect(proxy.protocols()).toEqual(["HTTP/1.1"]);
+    });
+  }
 });

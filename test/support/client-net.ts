@@ -54,6 +54,7 @@ export function createNet(): Net {
         if (server === undefined) throw connectionRefused(url);
         return await server(url.slice(origin.length), init);
       },
+      sendsOnce: true,
       nowMs: () => net.nowMs,
       sleep: (delayMs) => {
         net.pass(delayMs);

@@ -48,6 +48,7 @@ export class TimedNet {
   #inFlight = 0;
 
   readonly world: ClientWorld = {
+    sendsOnce: true,
     nowMs: () => this.clock.monotonicMs(),
     sleep: (ms) => new Promise((resolve) => this.clock.after(ms, resolve)),
     chance: () => 0.5,

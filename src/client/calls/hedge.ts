@@ -70,6 +70,10 @@ export function race(
     open.clear();
   };
   return new Promise((resolve, reject) => {
+    const fail = (error: unknown): void => {
+      reject(error);
+      if (open.size > 0) end(false);
+    };
     const startHedge = (isRescue?: boolean): boolean => {
       if (isRescue || request.urgent) owed++;
       else if (budget.tokens < 1) return false;
@@ -78,7 +82,7 @@ export function race(
         paid++;
       }
       over ??= new AbortController();
-      void call.askNext(start, over.signal);
+      call.askNext(start, over.signal).catch(fail);
       return true;
     };
     const onOutcome = (outcome: Outcome): void => {
@@ -100,16 +104,11 @@ export function race(
           isHedged || startHedge(hasFailed && isFirstSilent() && call.hasHealthyLeft());
         runner.stopMonitor = monitor(link, endpoint, request, call.leftMs(), onSuspect);
       });
-      runner.attempt.outcome.then(
-        (outcome) => {
-          runner.stopMonitor?.();
-          if (open.delete(runner)) onOutcome(outcome);
-        },
-        (error) => {
-          reject(error);
-          if (open.has(runner)) end(false);
-        },
-      );
+      const onEnd = (outcome: Outcome): void => {
+        runner.stopMonitor?.();
+        if (open.delete(runner)) onOutcome(outcome);
+      };
+      runner.attempt.outcome.then(onEnd).catch(fail);
     };
     start(first);
   });

@@ -116,8 +116,8 @@ function obstacleToRepeat(
     repeatable = isAtomic || request.headers?.[ISSUED] !== undefined;
   }
   if (repeatable || !mayBeExecuted(error)) return undefined;
-  // Bun and Deno may have sent a write before they report a refused connection. They had then already decided to send
-  // it again, so trying another server adds no risk.
+  // Bun, Deno or a dispatcher that retries may have sent a write before they report a refused connection. They had then
+  // already decided to send it again, so trying another server adds no risk.
   if (failedToConnect(error)) return undefined;
   // Workers and browsers report a refused connection like a lost response. If the node is unreachable now, it most
   // likely was a moment ago. Otherwise it has died with the write, which is then stored twice, as on Bun and Deno. That

@@ -1,6 +1,6 @@
 /** Makes a call of each request: with retries, failover and hedging, within the timeout and the shared budgets. */
 
-import { checkCall } from "../contract/checks.ts";
+import { checkCall, wrongType } from "../contract/checks.ts";
 import { endpointOrder } from "../endpoints/endpoint-list.ts";
 import type { Attempt } from "../transport/attempt.ts";
 import type { Link, Outgoing, Pacer, Requester } from "../transport/request.ts";
@@ -39,6 +39,8 @@ export function createRequester(
   return {
     send: async (request) => {
       checkCall(request);
+      if (!Array.isArray(request.accept))
+        throw wrongType("accept", request.accept, "the statuses to return, such as [200]");
       const context = contextNow();
       return await new Call(request, context, route?.(request) ?? context).run();
     },

@@ -146,7 +146,12 @@ export class CoalescingRequester implements Requester, Pacer {
     };
     const end = (): void => {
       this.#tick = undefined;
-      this.#release(tick.attempts);
+      try {
+        this.#release(tick.attempts);
+      } catch (error) {
+        // An attempt has no timer until it is in a queue.
+        for (const attempt of tick.attempts.keys()) attempt.reject(error);
+      }
       resolve();
     };
     this.#tickEnd(end, () => tick.activity);

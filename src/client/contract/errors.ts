@@ -199,7 +199,7 @@ export class GyreConnectionError extends Error {
   constructor(endpoint: string, options: { readonly cause: unknown }) {
     super(`Cannot reach ${endpoint}: ${reasonOf(options.cause)}`, options);
     this.endpoint = endpoint;
-    this.maybeSent = !withCauses(options.cause).some(provesNotSent);
+    this.maybeSent = !withCauses(options.cause).some(isNodeConnectError);
   }
 }
 brand(GyreConnectionError, "GyreConnectionError");
@@ -221,10 +221,10 @@ const NOT_CONNECTED_MESSAGES =
   /tcp connect error|connection refused|dns error|failed to lookup address/i;
 
 /**
- * Only Node's errors prove it. Bun and Deno resend a request when a kept-alive connection dies, so their failure to
- * connect may be that of the second copy.
+ * Only Node's errors can prove that nothing was sent, and only if nobody has retried: see `Attempt.onError`. Bun and
+ * Deno resend a request when a kept-alive connection dies, so their failure to connect may be that of the second copy.
  */
-function provesNotSent(cause: Cause): boolean {
+function isNodeConnectError(cause: Cause): boolean {
   const syscall = nodeSyscallOf(cause);
   return (
     syscall === "connect" || syscall === "getaddrinfo" || cause.code === "UND_ERR_CONNECT_TIMEOUT"
@@ -251,10 +251,11 @@ export function failedToConnect(error: unknown): boolean {
     error instanceof GyreConnectionError &&
     withCauses(error.cause).some(
       (cause) =>
-        !nodeSyscallOf(cause) &&
-        (NOT_CONNECTED_CODES.includes(cause.code) ||
-          isOutOfFiles(cause) ||
-          NOT_CONNECTED_MESSAGES.test(String(cause.message))),
+        isNodeConnectError(cause) ||
+        (!nodeSyscallOf(cause) &&
+          (NOT_CONNECTED_CODES.includes(cause.code) ||
+            isOutOfFiles(cause) ||
+            NOT_CONNECTED_MESSAGES.test(String(cause.message)))),
     )
   );
 }

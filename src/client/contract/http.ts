@@ -4,6 +4,8 @@ import type { Bytes } from "./wire.ts";
 /** The client's access to the network, time and randomness. Tests can substitute their own. */
 export interface ClientWorld {
   readonly fetch: (url: string, init: RequestInit) => Promise<Response>;
+  /** True if `fetch` never repeats a request, so that its failure to connect proves that nothing was sent. */
+  readonly sendsOnce?: boolean;
   /** Monotonic milliseconds. */
   readonly nowMs: () => number;
   /** An abort of `signal` should clear the timer. The promise then need not settle. */

@@ -68,7 +68,7 @@ export class Pool implements QueueHost {
   hasRoom({ connections, inFlight, needsConnections }: Queue): boolean {
     if (connections === Number.POSITIVE_INFINITY) return true;
     const hasFew = inFlight < CONNECTIONS_LEAST;
-    if (!this.runtimeLimit.hasRoom(hasFew)) return false;
+    if (!this.runtimeLimit.hasRoom(inFlight, hasFew)) return false;
     if (connections !== undefined) return inFlight < connections;
     const wanted = needsConnections ? CONNECTIONS_RAISED : CONNECTIONS_DEFAULT;
     const endpoints = this.#queues().get(undefined)?.size ?? 1;

@@ -32,7 +32,8 @@ interface WireOwners extends Keyspace {
 
 const ID_BYTES = 4;
 const ONE_BYTE_MAX = 255;
-const encoder = new TextEncoder();
+/** Made at its first use, because a test environment may supply the class only after the import. */
+let encoder: TextEncoder | undefined;
 /** A namespace id and a key. All calls share it, which is safe because a hash runs synchronously. */
 const hashed = new Uint8Array(SHORT_BYTES_MAX);
 const idBytes = new DataView(hashed.buffer);
@@ -44,6 +45,7 @@ export function partitionOfKey(
   key: string,
 ): number {
   idBytes.setUint32(0, namespaceId);
+  encoder ??= new TextEncoder();
   const { written } = encoder.encodeInto(hashedPartOf(String(key), partitionKey), keyBytes);
   const { hi } = shortXxHash64(hashed.subarray(0, ID_BYTES + written));
   return Math.floor((hi / 2 ** 32) * partitions);

@@ -4,14 +4,15 @@
  */
 
 import { hiddenField } from "../contract/copies.ts";
-import { type ClientError, GyreConnectionError, isOpaque } from "../contract/errors.ts";
+import { type ClientError, GyreConnectionError, isOpaque, reword } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
 import type { Abort, Receiver } from "./receiver.ts";
 import type { Link, Outgoing } from "./request.ts";
+import { echoErrorOf, sizeErrorOf } from "./response-checks.ts";
 import { onAbort } from "./signals.ts";
 import { after, type Timers } from "./system-world.ts";
 import { headerTimeoutMs, slowAfterMs, uploadMs } from "./timeouts.ts";
-import { unsentError } from "./unsent.ts";
+import { unseenWaitOf, unsentError } from "./unsent.ts";
 
 /** A response, or a failure of the attempt itself. */
 export type Outcome = HttpResponse | ClientError;
@@ -60,20 +61,23 @@ export function failedRequestOf(error: ClientError): object {
 export function copyOfFailure(error: ClientError): GyreConnectionError {
   const copy = new GyreConnectionError(error.endpoint, { cause: error.cause });
   if (hidesRefusal(error)) unexplained.set(copy, failedRequestOf(error));
-  return copy;
+  return Object.assign(copy, { maybeSent: (error as GyreConnectionError).maybeSent ?? true });
 }
 
 export class Attempt implements Receiver {
   readonly plan: AttemptPlan;
-  /** Rejects only with what is not the attempt's own failure: a signal's reason, or an error of the caller's code. */
+  /** Rejects only with what is not the attempt's own failure: a signal's reason, or an error that code has thrown. */
   readonly outcome: Promise<Outcome>;
   /** The time that it had at its start. */
   readonly givenMs: number;
   /** When it last left the client, or Infinity while it waits. Only the time since then tells of its server. */
   sentMs: number;
   isEnded = false;
+  awaitsConnection = false;
   /** Set while it is on the wire alone. */
   abortRequest: Abort | undefined;
+  /** The Gyre-Echo of that request. */
+  echo: string | undefined;
   /** Resolves when the last batch that has carried it is over. That batch may outlive it. */
   batchEnded: Promise<unknown> | undefined;
   #resolve: (outcome: Outcome) => void = ignore;
@@ -156,6 +160,13 @@ export class Attempt implements Receiver {
 
   onHeaders(headers: Headers): void {
     this.#hasHeaders = true;
+    const mixUp = echoErrorOf(headers, this.echo);
+    if (mixUp) {
+      this.onError(mixUp);
+      // Each later response on this connection would be wrong too.
+      this.abortRequest?.(mixUp);
+      return;
+    }
     this.#stopHeaderTimeout?.();
     this.#stopSlow?.();
     this.#stopHeaderTimeout = undefined;
@@ -164,10 +175,14 @@ export class Attempt implements Receiver {
   }
 
   onResponse(response: HttpResponse): void {
-    this.end(response);
+    const { status, headers, body, stream } = response;
+    const hasBody = status === 200 && !stream && (this.plan.request.method as string) !== "HEAD";
+    const cut = hasBody && sizeErrorOf(headers, body.length);
+    if (cut) this.onError(cut);
+    else this.end(response);
   }
 
-  onError(cause: unknown): void {
+  onError(cause: unknown, isUnsent = false): void {
     if (this.isEnded) return;
     // Next.js stops a prerender by throwing from fetch, and recognizes its error by the digest.
     if (typeof (cause as { digest?: unknown } | null)?.digest === "string") {
@@ -175,6 +190,8 @@ export class Attempt implements Receiver {
       return;
     }
     const error = new GyreConnectionError(this.plan.endpoint, { cause });
+    // A failure to connect may be that of a second copy, which a dispatcher or a wrapper of fetch has tried to send.
+    if (!(isUnsent || this.plan.link.world.sendsOnce)) Object.assign(error, { maybeSent: true });
     if (!this.#hasHeaders && isOpaque(cause)) unexplained.set(error, {});
     this.end(error);
   }
@@ -182,8 +199,18 @@ export class Attempt implements Receiver {
   /** Only the first end counts. The observer judges it before the next waiting attempt can take its place. */
   end(outcome: Outcome): void {
     if (!this.#finish()) return;
-    this.#resolve(this.plan.observer?.judge(outcome, this) ?? outcome);
-    this.#onEnd?.(outcome instanceof Error ? undefined : outcome);
+    const response = outcome instanceof Error ? undefined : outcome;
+    try {
+      const judged = this.plan.observer?.judge(outcome, this) ?? outcome;
+      // Nobody will read this stream.
+      if (response?.stream && judged instanceof Error) this.abortRequest?.();
+      this.#resolve(judged);
+    } catch (error) {
+      // The timers have stopped, so nothing else would end the call.
+      this.abortRequest?.();
+      this.#reject(error);
+    }
+    this.#onEnd?.(response);
   }
 
   /** Ends it with an error that says nothing about the server, and that nobody may interpret or change. */
@@ -204,7 +231,11 @@ export class Attempt implements Receiver {
   }
 
   #timeOut(cause: unknown): void {
-    this.end(new GyreConnectionError(this.plan.endpoint, { cause }));
+    const { link, endpoint } = this.plan;
+    const error = new GyreConnectionError(endpoint, { cause });
+    const wait = !this.#hasHeaders && unseenWaitOf(this.awaitsConnection, link.hasGivenFetch);
+    if (wait) reword(error, `${error.message}. ${wait}`);
+    this.end(error);
     this.abortRequest?.(cause);
   }
 

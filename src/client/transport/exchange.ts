@@ -2,12 +2,15 @@
 
 import { GyreConnectionError, GyreHeaderError } from "../contract/errors.ts";
 import type { HttpRequest, HttpResponse } from "../contract/http.ts";
-import { TIMEOUT } from "../contract/wire.ts";
+import { ECHO, TIMEOUT } from "../contract/wire.ts";
+import { withheldResponseOf } from "../undici/withheld.ts";
 import { Attempt, type Outcome } from "./attempt.ts";
 import { cacheOptions } from "./caching.ts";
+import { FetchCall } from "./fetch-call.ts";
 import { sendByDispatcher } from "./node-dispatcher.ts";
 import type { Abort } from "./receiver.ts";
 import { type Link, type Outgoing, policyOf } from "./request.ts";
+import { echoFor, sizeErrorOf } from "./response-checks.ts";
 import { onAbort, unlessAborted } from "./signals.ts";
 import { IS_BROWSER, Upload } from "./upload.ts";
 
@@ -37,16 +40,24 @@ export function sendAtOnce(attempt: Attempt): void {
 export function transmit(attempt: Attempt, waitMs: number): void {
   if (attempt.isEnded) return;
   const { link, request, endpoint, takesTimeout } = attempt.plan;
-  const headers = { ...link.headers, ...request.headers };
-  // In a browser the header needs a preflight, which a get does not have otherwise, and which a proxy may refuse.
-  const mayHaveTimeout = !IS_BROWSER || (takesTimeout && request.method !== "GET");
-  if (mayHaveTimeout && !(request.body instanceof Upload))
-    headers[TIMEOUT] = String(Math.min(waitMs, TIMEOUT_HEADER_MS_MAX));
-  const abort = link.hasGivenFetch
-    ? undefined
-    : sendByDispatcher(endpoint, request, headers, attempt);
-  if (abort) attempt.abortRequest = abort;
-  else sendByFetch(attempt, headers).catch((error) => attempt.reject(error));
+  try {
+    const headers = { ...link.headers, ...request.headers };
+    // In a browser these headers need a preflight, which a get does not have otherwise, and which a proxy may refuse.
+    const mayHaveTimeout = !IS_BROWSER || (takesTimeout && request.method !== "GET");
+    if (mayHaveTimeout && !(request.body instanceof Upload))
+      headers[TIMEOUT] = String(Math.min(waitMs, TIMEOUT_HEADER_MS_MAX));
+    if (!IS_BROWSER) {
+      headers[ECHO] ??= echoFor(request);
+      attempt.echo = headers[ECHO];
+    }
+    const abort = link.hasGivenFetch
+      ? undefined
+      : sendByDispatcher(endpoint, request, headers, attempt);
+    if (abort) attempt.abortRequest = abort;
+    else sendByFetch(attempt, headers).catch((error) => attempt.reject(error));
+  } catch (error) {
+    attempt.reject(error);
+  }
 }
 
 /** Rejects only with the caller's own errors: an invalid header, or the failure of an upload's source. */
@@ -59,11 +70,12 @@ async function sendByFetch(
   const controller = new AbortController();
   const abort: Abort = (reason) => controller.abort(reason);
   const upload = request.body instanceof Upload ? request.body : undefined;
+  const call = new FetchCall(link, endpoint, attempt);
+  const respond = (response: HttpResponse): void =>
+    attempt.onResponse(call.isRepeated ? { ...response, isRepeat: true } : response);
   attempt.abortRequest = abort;
-  // Workers and browsers throw "Illegal invocation" if their fetch is called as a method of another object.
-  const { fetch } = link.world;
   try {
-    const response = await fetch(endpoint + request.target, {
+    const response = await call.send(request.target, {
       method: request.method,
       headers,
       redirect: "manual",
@@ -81,19 +93,26 @@ async function sendByFetch(
     if (attempt.isEnded) return await response.body?.cancel();
     attempt.onHeaders(response.headers);
     const { status } = response;
-    const source = request.streamed && status === 200 ? response.body : null;
-    const received: HttpResponse = {
+    const isStreamed = request.streamed && status === 200 && response.body !== null;
+    respond({
       status,
       headers: response.headers,
-      body: new Uint8Array(source ? [] : await response.arrayBuffer()),
+      body: new Uint8Array(isStreamed ? [] : await response.arrayBuffer()),
       endpoint,
       hidesHeaders: response.type === "cors",
-      ...(source && { stream: guarded(source, endpoint, request.signal, abort) }),
-    };
-    attempt.onResponse(received);
+      ...(isStreamed && { stream: guarded(response, endpoint, request.signal, abort) }),
+    });
+    // A response can come before the end of the upload, which would then hold the connection.
+    if (upload && !upload.isComplete) abort();
   } catch (error) {
+    // The error is then the reason of an abort, which nobody may look into.
+    if (attempt.isEnded) return;
+    // The error may be the client's own, with the request still open.
+    abort(error);
     if (upload?.failure) throw upload.failure.error;
-    attempt.onError(error);
+    const withheld = withheldResponseOf(error, endpoint);
+    if (withheld) respond(withheld);
+    else attempt.onError(error, call.isUnsent(error));
   }
 }
 
@@ -108,19 +127,25 @@ function bodyOptions(request: Outgoing): object {
 
 /** A body that outlives its attempt. It still ends with the call's signal, and fails with the client's own errors. */
 function guarded(
-  body: ReadableStream<Uint8Array>,
+  { body, headers }: Response,
   endpoint: string,
   signal: AbortSignal | undefined,
   abort: Abort,
 ): ReadableStream<Uint8Array> {
-  const reader = body.getReader();
+  const reader = (body as ReadableStream<Uint8Array>).getReader();
+  let bytes = 0;
   const stopSignal = onAbort(signal, abort);
   reader.closed.then(stopSignal, stopSignal);
   const failure = (cause: unknown): unknown =>
     signal?.aborted ? signal.reason : new GyreConnectionError(endpoint, { cause });
   const pull = (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> =>
     reader.read().then(
-      ({ done, value }) => (done ? controller.close() : controller.enqueue(value)),
+      ({ done, value }) => {
+        bytes += value?.length ?? 0;
+        if (!done) return controller.enqueue(value);
+        const cut = sizeErrorOf(headers, bytes);
+        return cut ? controller.error(failure(cut)) : controller.close();
+      },
       (cause) => controller.error(failure(cause)),
     );
   return new ReadableStream({ pull, cancel: (why) => reader.cancel(why) }, { highWaterMark: 0 });

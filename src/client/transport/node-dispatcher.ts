@@ -13,6 +13,7 @@ import type {
 } from "../undici/interface.ts";
 import { rawHeaders } from "../undici/raw-headers.ts";
 import { replay } from "../undici/replay.ts";
+import { type CancelWait, traitsOf } from "../undici/traits.ts";
 import type { Abort, Receiver } from "./receiver.ts";
 import type { Outgoing } from "./request.ts";
 import { plainDispatcher, UNDICI_MAJOR } from "./runtime-fetch.ts";
@@ -61,6 +62,8 @@ class Dispatch implements Handler {
   #receiver: Receiver | undefined;
   /** Set from when the request has a connection until the dispatcher has finished with it. */
   #connection: Controller | undefined;
+  #cancelWait: CancelWait | undefined;
+  #hasLeft = false;
   /** Set once `fetch` has taken over. */
   #replay: AbortController | undefined;
   /** 0 until the headers arrive. */
@@ -82,7 +85,13 @@ class Dispatch implements Handler {
 
   start(): void {
     if (!this.#receiver) return;
+    this.#receiver.awaitsConnection = true;
     try {
+      const { onWait } = traitsOf(this.#dispatcher);
+      if (onWait)
+        (this.#request as unknown as Record<symbol, unknown>)[onWait] = (cancel: CancelWait) => {
+          this.#cancelWait = cancel;
+        };
       this.#dispatcher.dispatch(this.#request, this);
     } catch (error) {
       this.#fail(error);
@@ -92,14 +101,17 @@ class Dispatch implements Handler {
   abort(reason: unknown): void {
     const receiver = this.#takeReceiver();
     this.#replay?.abort(reason);
+    if (!this.#hasLeft) this.#cancelWait?.(abortErrorOf(reason));
     this.#closeConnection(reason);
     receiver?.onError(reason);
   }
 
   onRequestStart(controller: Controller): void {
     this.#connection = controller;
-    // The request was aborted while it waited for the connection.
-    if (!this.#receiver) this.#closeConnection();
+    this.#hasLeft = true;
+    if (this.#receiver) this.#receiver.awaitsConnection = false;
+    // The request was aborted while it waited, and the dispatcher could not cancel that.
+    else this.#closeConnection();
   }
 
   onResponseStart(controller: Controller, status: number, parsed: object): void {
@@ -137,7 +149,8 @@ class Dispatch implements Handler {
 
   #fail(error: unknown): void {
     this.#connection = undefined;
-    if (!this.#replay) this.#takeReceiver()?.onError(fetchErrorOf(error, this.#status !== 0));
+    if (this.#replay) return;
+    this.#takeReceiver()?.onError(fetchErrorOf(error, this.#status !== 0), !this.#hasLeft);
   }
 
   async #leaveToFetch(): Promise<void> {
@@ -170,12 +183,15 @@ class Dispatch implements Handler {
     return receiver;
   }
 
-  /** A signal's reason can be any value, whereas the dispatcher needs an error. */
   #closeConnection(reason?: unknown): void {
-    this.#connection?.abort(
-      reason instanceof Error ? reason : new DOMException("The request was aborted", "AbortError"),
-    );
+    this.#connection?.abort(abortErrorOf(reason));
   }
+}
+
+/** A signal's reason can be any value, whereas the dispatcher needs an error. */
+function abortErrorOf(reason: unknown): Error {
+  if (reason instanceof Error) return reason;
+  return new DOMException("The request was aborted", "AbortError");
 }
 
 /** What `fetch`, or reading its body, throws for an error of the dispatcher. */

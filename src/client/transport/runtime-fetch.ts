@@ -36,7 +36,24 @@ export function isRuntimeFetch(): boolean {
   return IS_BUN || IS_DENO ? hasOwnFetch() : plainDispatcher() !== undefined;
 }
 
-/** The dispatcher that Node's `fetch` would use now. Undefined on other runtimes, and unless `isRuntimeFetch()`. */
+/** The dispatcher that Node's `fetch` would use now. Undefined on other runtimes, and until Node has loaded undici. */
+export function globalDispatcher(): Dispatcher | undefined {
+  return Number.isNaN(UNDICI_MAJOR) ? undefined : globals[DISPATCHER];
+}
+
+/** Node's `fetch` uses `dispatcher` if `act` calls it before returning, and gives it no other. */
+export function withGlobalDispatcher<T>(dispatcher: Dispatcher, act: () => T): T {
+  const before = globals[DISPATCHER];
+  Reflect.set(globals, DISPATCHER, dispatcher);
+  try {
+    return act();
+  } finally {
+    // `act` may have set one for good.
+    if (globals[DISPATCHER] === dispatcher) Reflect.set(globals, DISPATCHER, before);
+  }
+}
+
+/** The global dispatcher, but only if `isRuntimeFetch()`. */
 export function plainDispatcher(): Dispatcher | undefined {
   if (Number.isNaN(UNDICI_MAJOR) || !hasOwnFetch()) return undefined;
   const used = globals[DISPATCHER];
@@ -46,7 +63,8 @@ export function plainDispatcher(): Dispatcher | undefined {
   return lastDispatcher.isPlain ? used : undefined;
 }
 
-function hasOwnFetch(): boolean {
+/** Whether the global `fetch` is that of Node, Bun or Deno, whatever the dispatcher. */
+export function hasOwnFetch(): boolean {
   if (isInNextJs()) return false;
   const { fetch } = globalThis;
   if (!lastFetch || lastFetch.fetch !== fetch) {

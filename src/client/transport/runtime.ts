@@ -3,7 +3,14 @@
 export interface Globals {
   readonly navigator?: { readonly userAgent?: string };
   readonly setImmediate?: (act: () => void) => unknown;
+  readonly Bun?: {
+    readonly env: Readonly<Record<string, string | undefined>>;
+    readonly isMainThread: boolean;
+  };
 }
+
+/** Raises Bun's limit on the open requests of a process. */
+export const BUN_REQUESTS_VARIABLE = "BUN_CONFIG_MAX_HTTP_REQUESTS";
 
 /**
  * Looks for the newest built-ins that the client uses, so that it does not fail later in the middle of a call.

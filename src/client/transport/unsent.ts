@@ -1,6 +1,7 @@
-/** The failure of an attempt that has ended in the client's own queue, and so says nothing about its node. */
+/** The failure of an attempt that has ended in a queue of this process, and so says nothing about its node. */
 import { hiddenField } from "../contract/copies.ts";
 import { GyreConnectionError } from "../contract/errors.ts";
+import { BUN_REQUESTS_VARIABLE, type Globals } from "./runtime.ts";
 
 const unsent = hiddenField<UnsentReason>("unsent");
 
@@ -31,4 +32,20 @@ export function unsentError(endpoint: string, reason: UnsentReason): GyreConnect
 /** Undefined for any other error. */
 export function unsentReasonOf(error: object): UnsentReason | undefined {
   return unsent.get(error);
+}
+
+/**
+ * A sentence for the error of a timeout, if the request may have waited behind a limit that the client cannot count
+ * against. Bun does not tell whether it has read its variable, nor what other threads have open.
+ */
+export function unseenWaitOf(
+  awaitsConnection: boolean,
+  hasGivenFetch: boolean,
+): string | undefined {
+  if (awaitsConnection)
+    return "The request got no connection: the server accepts none, or all that Node's dispatcher allows are in use";
+  const { Bun } = globalThis as Globals;
+  if (!Bun || hasGivenFetch || (Bun.isMainThread && !Bun.env[BUN_REQUESTS_VARIABLE]))
+    return undefined;
+  return `The request may have waited in this process: Bun limits the requests and watches of all threads together, and reads ${BUN_REQUESTS_VARIABLE} only at its start`;
 }

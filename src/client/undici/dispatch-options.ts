@@ -11,6 +11,7 @@ export interface PlainRequest extends Pick<HttpRequest, "method" | "target" | "f
 interface Destination {
   readonly origin: string;
   readonly pathPrefix: string;
+  readonly allowH2: false | undefined;
   /** The values of DEFAULT_HEADERS, which depend on the scheme and on the version of Node. */
   readonly defaults: Readonly<Record<string, string>>;
 }
@@ -66,8 +67,8 @@ export function dispatchOptionsOf(
   const headers = headersOf(request, given, destination);
   const body = headers && bodyOf(request);
   if (!headers || body === undefined) return undefined;
-  const { origin, pathPrefix } = destination;
-  return { origin, path: pathPrefix + target, method, headers, body, maxRedirections: 0 };
+  const { origin, pathPrefix, allowH2 } = destination;
+  return { origin, path: pathPrefix + target, method, headers, body, maxRedirections: 0, allowH2 };
 }
 
 /**
@@ -81,8 +82,10 @@ function destinationOf(endpoint: string): Destination | null | undefined {
   destinations.set(endpoint, null);
   const dispatch = (seen: { origin: string; path: string; headers: Destination["defaults"] }) => {
     const { origin, path, headers: defaults } = seen;
-    if (Object.keys(defaults).join() === DEFAULT_HEADERS && /^[^?]*\/v1$/.test(path))
-      destinations.set(endpoint, { origin, pathPrefix: path.slice(0, -"/v1".length), defaults });
+    if (Object.keys(defaults).join() !== DEFAULT_HEADERS || !/^[^?]*\/v1$/.test(path)) return;
+    const pathPrefix = path.slice(0, -"/v1".length);
+    const allowH2 = origin.startsWith("https:") ? false : undefined;
+    destinations.set(endpoint, { origin, pathPrefix, allowH2, defaults });
   };
   if (!endpoint.includes("#"))
     fetch(`${endpoint}/v1`, { dispatcher: { dispatch } } as RequestInit).catch(() => undefined);

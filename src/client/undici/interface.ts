@@ -4,6 +4,7 @@ import type { Bytes } from "../contract/wire.ts";
 /** What Node's `fetch` hands its requests to. */
 export interface Dispatcher {
   dispatch(options: DispatchOptions, handler: Handler): unknown;
+  readonly request?: (options: object, callback: () => void) => unknown;
 }
 
 export interface DispatchOptions {
@@ -14,6 +15,8 @@ export interface DispatchOptions {
   readonly headers: readonly string[];
   readonly body: Bytes | string | null;
   readonly maxRedirections: 0;
+  /** False keeps the request on HTTP/1.1. */
+  readonly allowH2?: boolean | undefined;
 }
 
 /** A Buffer, or a string over HTTP/2. */

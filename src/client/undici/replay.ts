@@ -18,13 +18,13 @@ export function replay(
   recording: Recording,
   signal: AbortSignal,
 ): Promise<Response> {
-  const { origin, path, method, headers: fields, body } = recording.request;
+  const { origin, path, method, headers: fields, body, allowH2 } = recording.request;
   const headers = new Headers();
   for (let i = 0; i < fields.length; i += 2)
     headers.set(fields[i] as string, fields[i + 1] as string);
   let isFirst = true;
   const dispatch: Dispatcher["dispatch"] = (options, handler) => {
-    if (!isFirst) return dispatcher.dispatch(options, handler);
+    if (!isFirst) return dispatcher.dispatch({ ...options, allowH2 }, handler);
     isFirst = false;
     return play(recording, handler);
   };

@@ -120,7 +120,7 @@ export interface HttpRequest {
   /** This request's share of `bodies.heldBytes`, and its lease on `bodies.uploads`. `releaseBody` returns both. */
   heldBytes: number;
   lease: UploadLease | null;
-  /** Headers for every response: those of CORS for an allowed foreign origin, and Gyre-Layout. Usually null. */
+  /** For every response: the CORS headers of an allowed foreign origin, Gyre-Layout and Gyre-Echo. Usually null. */
   readonly responseHeaders: Readonly<Record<string, string>> | null;
 }
 

@@ -181,6 +181,7 @@ export const PARAMETERS: Json = {
     "Atomic keys: a number that rises with each new write under one Idempotency-Key.",
     { ...INTEGER, minimum: 0 },
   ),
+  echo: header("Gyre-Echo", "1 to 64 letters, digits, `_` or `-`, which the response repeats."),
   timeout: header(
     "Gyre-Timeout",
     "How long the client will wait, in ms. The node shortens its own timeout, so that it responds before that.",
@@ -224,6 +225,8 @@ export const HEADERS: Json = {
   "Gyre-Tokens": text("Ids of access tokens that would also cover a new namespace of this name."),
   "Gyre-Session": text("Only if the request had one. Send it with the session's next request."),
   "Gyre-Siblings": text("Number of live siblings."),
+  "Gyre-Size": text("The length of the whole value in bytes, by which a client finds a cut body."),
+  "Gyre-Echo": text("Only if the request had one: a copy of it."),
   "Gyre-Deleted-Siblings": text("Number of siblings that are tombstones or have expired, if any."),
   "Gyre-Acks": text("The replicas that responded, such as primary=2 fallback=1 of=3."),
   "Gyre-Metadata": text("JSON, percent-encoded."),

@@ -25,6 +25,8 @@ export const VALUE_CSP = "sandbox; default-src 'none'";
 export interface SiblingHead {
   readonly etag: string;
   readonly contentType: string;
+  /** In bytes. A proxy may drop Content-Length, and could then cut the body without a trace. */
+  readonly size: string;
   readonly lastModified: string;
   /** Percent-encoded, null for none. */
   readonly metadata: string | null;
@@ -63,6 +65,7 @@ export class Representations {
     const head = {
       etag: this.valueTagOf(sibling, kind),
       contentType: servedContentType(sibling.contentType),
+      size: String(sibling.valueBytes),
       lastModified: httpDate(Math.floor(sibling.stamp / 1_000_000)),
       metadata: sibling.metadata === "" ? null : encodeMetadata(sibling.metadata),
       expires: sibling.expiresAtMs === 0 ? null : String(sibling.expiresAtMs / 1000),

@@ -65,6 +65,7 @@ export class GetResponses {
       "content-type": head.contentType,
       etag: head.etag,
       "gyre-context": context ?? "",
+      "gyre-size": head.size,
       "gyre-siblings": String(found.liveSiblings),
       "gyre-acks": acksText(found.acks),
       "last-modified": head.lastModified,

@@ -39,6 +39,7 @@ const READ_TERMS = [
   "stale",
   "session",
   "timeout",
+  "echo",
   "layout",
 ];
 const WRITE_TERMS = [
@@ -50,6 +51,7 @@ const WRITE_TERMS = [
   "session",
   "layout",
   "timeout",
+  "echo",
 ];
 const READ_CONDITIONS = ["wantedTag", "wantedSince", "knownTag", "knownSince"];
 const RANGE = ["range", "ifRange"];
@@ -75,6 +77,8 @@ const VALUE_HEADERS = [
   "Gyre-Default-TTL",
   "Gyre-Default-Consistency",
   "Gyre-Revision",
+  "Gyre-Size",
+  "Gyre-Echo",
   "Last-Modified",
   "Age",
   "Content-Security-Policy",
@@ -88,6 +92,7 @@ const WRITE_HEADERS = [
   "Gyre-Acks",
   "Gyre-Durability",
   "Gyre-Revision",
+  "Gyre-Echo",
 ];
 
 const BYTES: Json = { "*/*": { schema: { type: "string", format: "binary" } } };
@@ -201,6 +206,7 @@ function changeOperation(): Operation {
       200: response("The sum of an add as decimal text, or the value that was taken.", BYTES, [
         ...headers,
         "Gyre-Metadata",
+        "Gyre-Size",
         "Content-Security-Policy",
       ]),
       204: response("Touched.", null, headers),

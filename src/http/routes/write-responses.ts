@@ -50,9 +50,12 @@ function changeResponse(deps: KeyDeps, req: HttpRequest, outcome: Changed): Resp
   headers["x-content-type-options"] = "nosniff";
   if (done.status === "added") {
     headers["content-type"] = "text/plain";
-    return respond(req, 200, headers, String(done.value));
+    const sum = String(done.value);
+    headers["gyre-size"] = String(sum.length);
+    return respond(req, 200, headers, sum);
   }
   headers["content-type"] = servedContentType(done.contentType);
+  headers["gyre-size"] = String(done.value.length);
   headers["content-security-policy"] = VALUE_CSP;
   if (done.metadata !== "") headers["gyre-metadata"] = encodeMetadata(done.metadata);
   return respond(req, 200, headers, done.value);

@@ -126,6 +126,7 @@ export async function connect(
       ...(token === undefined ? {} : { token }),
       world: {
         fetch: isPatient ? fetchPatiently : fetch,
+        sendsOnce: true,
         ...timeOf(platform.clock),
         chance: () => platform.random.below(2 ** 32) / 2 ** 32,
       },

@@ -90,6 +90,7 @@ export class Nodes {
     const random = seededRandom(this.#scenario.seed);
     return {
       fetch,
+      sendsOnce: true,
       nowMs: () => this.nowMs(),
       wallMs: () => this.#cluster.clock.wallMs(),
       sleep: (delayMs) => this.sleep(delayMs),

@@ -22,6 +22,8 @@ interface Nodes {
 }
 
 export class ControlServer implements Control {
+  /** While it is set, new relays are behind this `Http2Proxy`. */
+  proxyUrl: string | undefined;
   readonly #cluster: Nodes;
   readonly #relays = new Map<string, Relay>();
   /** A port is used once, because a runtime may still have connections or cached responses for it. */
@@ -59,6 +61,7 @@ export class ControlServer implements Control {
   closeRelays(): void {
     for (const relay of this.#relays.values()) relay.close();
     this.#relays.clear();
+    this.proxyUrl = undefined;
   }
 
   close(): void {
@@ -77,8 +80,10 @@ export class ControlServer implements Control {
     const isOpen = [...this.#relays.values()].some((relay) => relay.port === port);
     if (isOpen || this.#usedPorts.has(port)) return await this.openRelay(plan);
     if (plan.outage === undefined) this.#usedPorts.add(port);
-    const path = plan.outage === undefined ? "" : `/outage-${++this.#outages}`;
-    const relay = new Relay(port, path, this.#cluster.node(plan.node ?? 0).url, plan);
+    const { proxyUrl } = this;
+    const outage = plan.outage === undefined ? "" : `/outage-${++this.#outages}`;
+    const path = proxyUrl ? `/${port}${outage}` : outage;
+    const relay = new Relay(port, path, this.#cluster.node(plan.node ?? 0).url, plan, proxyUrl);
     this.#relays.set(relay.url, relay);
     if (plan.outage !== "a refused connection") await relay.listen();
     return relay.url;

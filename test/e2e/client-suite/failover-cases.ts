@@ -5,7 +5,7 @@
 import { createClient } from "../../../src/client/client.ts";
 import { type Cases, type Context, check, errorOf, same } from "./context.ts";
 import { CALLS, type Call, type Clients, OLD } from "./failover-calls.ts";
-import { NAMESPACES, OUTAGES, type Outage, type Traits } from "./protocol.ts";
+import { NAMESPACES, OUTAGES, type Outage } from "./protocol.ts";
 
 /** The first call meets the outage, and the second must know of it. */
 const ROUNDS = ["first", "second"] as const;
@@ -16,8 +16,10 @@ const TIMEOUT_MS = 20_000;
 export const CELLS = Object.keys(CALLS).length * 2;
 
 /** Whether the call that meets the outage must not be repeated, because it may have been executed. */
-function mayFail({ kind }: Call, outage: Outage, traits: Traits): boolean {
+function mayFail({ kind }: Call, outage: Outage, { traits, nodeUrl }: Context): boolean {
   if (kind === "repeatable" || outage === "521") return false;
+  // A proxy reports a refused connection as 502, like a broken one.
+  if (nodeUrl.startsWith("https:")) return true;
   return outage !== "a refused connection" || (kind === "counter" && traits.hidesRefusal);
 }
 
@@ -38,7 +40,7 @@ async function runCell(
   isShared: boolean,
   prefix: string,
 ): Promise<void> {
-  const { nodeUrl, store, traits } = context;
+  const { nodeUrl, store } = context;
   const broken = await context.relay({ node: 1, outage });
   const options = { ...call.options, endpoints: [broken.url, nodeUrl], timeoutMs: TIMEOUT_MS };
   const client = createClient(options);
@@ -52,7 +54,7 @@ async function runCell(
     const window = counterWindow();
     const error = await errorOf(call.run(clients, key));
     if (error !== undefined) {
-      check(round === "first" && mayFail(call, outage, traits), `the ${round} call works`, error);
+      check(round === "first" && mayFail(call, outage, context), `the ${round} call works`, error);
       check(isUnknownOutcome(error), "the error says that the outcome is unknown", error);
     }
     if (call.result === undefined) continue;

@@ -4,7 +4,7 @@
 export interface Traits {
   /** The methods of writes that its fetch sends again by itself when a kept-alive connection dies. */
   readonly resends: readonly ("PUT" | "DELETE" | "POST")[];
-  /** Its fetch is Node's, whose errors prove that no connection was made. */
+  /** Its fetch is Node's, at whose dispatcher the client sees that no connection was made. */
   readonly provesNotSent: boolean;
   /** Its errors do not distinguish a refused connection from a broken one. */
   readonly hidesRefusal: boolean;

@@ -60,9 +60,9 @@ export class Relay {
   #state: number;
   #isClosed = false;
 
-  /** `path` ends the relay's URL, and is not forwarded. */
-  constructor(port: number, path: string, nodeUrl: string, plan: RelayPlan) {
-    this.url = `http://127.0.0.1:${port}${path}`;
+  /** `path` ends the relay's URL, and is not forwarded. Clients reach it through `proxyUrl`, if that is given. */
+  constructor(port: number, path: string, nodeUrl: string, plan: RelayPlan, proxyUrl?: string) {
+    this.url = (proxyUrl ?? `http://127.0.0.1:${port}`) + path;
     this.port = port;
     this.#path = path;
     this.#nodeUrl = nodeUrl;

@@ -35,13 +35,17 @@ const RESENDS: Traits = { ...NONE, resends: ["PUT", "DELETE", "POST"] };
 const WORKER: Traits = { ...NONE, resends: ["DELETE"], hidesRefusal: true };
 
 export const RUNTIMES: readonly ClientRuntime[] = [
-  { name: "Node", traits: { ...NONE, provesNotSent: true }, start: (path) => child("node", path) },
+  {
+    name: "Node",
+    traits: { ...NONE, provesNotSent: true },
+    start: (path) => child("node", [path]),
+  },
   {
     name: "Bun",
     traits: { ...NONE, resends: ["PUT", "DELETE"] },
-    start: (path) => child("bun", path),
+    start: (path) => child("bun", [path]),
   },
-  { name: "Deno", traits: RESENDS, start: (path) => child("deno", path) },
+  { name: "Deno", traits: RESENDS, start: (path) => child("deno", [path]) },
   { name: "workerd", traits: WORKER, start: (path) => workerd(path) },
   {
     name: `workerd as of ${OLD_COMPATIBILITY_DATE}`,
@@ -50,9 +54,9 @@ export const RUNTIMES: readonly ClientRuntime[] = [
   },
   {
     name: "edge-runtime",
-    // It is a sandbox inside Node, with the same implementation of fetch.
-    traits: { ...NONE, provesNotSent: true },
-    start: (path) => child("node", path, "edge-runtime"),
+    // It is a sandbox inside Node, whose dispatcher the client cannot see.
+    traits: NONE,
+    start: (path) => child("node", [path, "edge-runtime"]),
   },
   {
     name: "Chromium",
@@ -61,14 +65,23 @@ export const RUNTIMES: readonly ClientRuntime[] = [
   },
 ];
 
-async function workerd(bundlePath: string, ...date: string[]): Promise<Runner> {
-  return await child("node", bundlePath, "workerd", String(await freePorts(1)), ...date);
+/** The runtimes whose fetch uses HTTP/2 unasked. They trust the authority in `caFile`. */
+export function http2Runtimes(caFile: string): readonly ClientRuntime[] {
+  const env = { NODE_EXTRA_CA_CERTS: caFile, DENO_CERT: caFile };
+  return RUNTIMES.filter(({ name }) => name === "Node" || name === "Deno").map((runtime) => ({
+    ...runtime,
+    start: (path) => child(runtime.name.toLowerCase() as Runtime, [path], env),
+  }));
 }
 
-async function child(runtime: Runtime, ...args: string[]): Promise<Runner> {
+async function workerd(bundlePath: string, ...date: string[]): Promise<Runner> {
+  return await child("node", [bundlePath, "workerd", String(await freePorts(1)), ...date]);
+}
+
+async function child(runtime: Runtime, args: readonly string[], env = {}): Promise<Runner> {
   const [program, ...script] = commandOf(runtime, join(import.meta.dirname, "runner-child.ts"));
   const runner = spawn(program, [...script, ...args], {
-    env: { ...process.env, DENO_NO_UPDATE_CHECK: "1", DO_NOT_TRACK: "1" },
+    env: { ...process.env, DENO_NO_UPDATE_CHECK: "1", DO_NOT_TRACK: "1", ...env },
   });
   let errors = "";
   runner.stderr.on("data", (chunk) => {

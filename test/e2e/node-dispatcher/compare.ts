@@ -103,7 +103,7 @@ function masked(text: string): string {
   return text
     .replace(/(?<=127\.0\.0\.1:)\d+|\/again\d+/g, "")
     .replace(
-      /^(gyre-timeout(?=: \d{3}|\n)|gyre-write-id|gyre-issued|idempotency-key)(: |\n).*/gim,
+      /^(gyre-timeout(?=: \d{3}|\n)|gyre-write-id|gyre-echo|gyre-issued|idempotency-key)(: |\n).*/gim,
       "$1$2...",
     );
 }

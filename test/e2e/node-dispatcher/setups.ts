@@ -39,9 +39,12 @@ export const SETUPS: Readonly<Record<string, (given: Given) => Promise<void>>> =
   async "extra-authority"(given) {
     await compareOver("https", given, given.seeds);
     await compareOver("https", given, 10, "stranger");
-    await compareOver("h2", given, given.seeds);
     assert.equal(await readOverTls(given, "trusted"), "stored");
     await assert.rejects(readOverTls(given, "stranger"), /certificate/);
+    // The client cannot keep this one on HTTP/1.1.
+    const { Agent, setGlobalDispatcher } = load("undici8");
+    setGlobalDispatcher(new Agent({ connect: { allowH2: true } }));
+    await compareOver("h2", given, given.seeds);
   },
 
   async "environment-proxy"(given) {

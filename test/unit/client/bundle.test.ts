@@ -1,13 +1,19 @@
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
-import { buildSync } from "esbuild";
+import { buildSync, transformSync } from "esbuild";
 import { CLIENT_ADDITIONS, clientBundle } from "../../support/client-bundle.ts";
 
 const ROOT = resolve(import.meta.dirname, "../../..");
 
 test("the client and its additions bundle without a module of any runtime", () => {
   expect(clientBundle(["client.ts", ...Object.values(CLIENT_ADDITIONS)])).toContain("createClient");
+});
+
+test("they load without TextEncoder and TextDecoder, which Jest's jsdom lacks", () => {
+  const bundle = clientBundle(["client.ts", ...Object.values(CLIENT_ADDITIONS)]);
+  const { code } = transformSync(bundle, { format: "iife" });
+  expect(() => new Function("TextEncoder", "TextDecoder", code)()).not.toThrow();
 });
 
 test("no entry point of the client or the adapters imports the test store or the node", () => {

@@ -155,6 +155,7 @@ class Side {
       coalesce: this.#coalesces && coalesce,
       world: {
         fetch: (url, init) => this.#fetch(url, init),
+        sendsOnce: true,
         nowMs: () => this.#nowMs,
         sleep: () => Promise.resolve(),
         timeout: (delayMs) => this.#abortAfter(delayMs, "TimeoutError"),

@@ -52,6 +52,7 @@ class Scene {
       connections: Number.POSITIVE_INFINITY,
       world: {
         fetch: (url, init) => this.#fetch(url, init),
+        sendsOnce: true,
         nowMs: () => clock.monotonicMs(),
         sleep: (delayMs) => new Promise((resolve) => clock.after(delayMs, resolve)),
         timeout: (delayMs) => {

@@ -42,7 +42,12 @@ test("in Next.js no fetch is the runtime's, and nothing is sent beneath it", () 
     accept: [],
     kind: "get",
   } as const;
-  const receiver = { onHeaders: () => 0, onResponse: () => 0, onError: () => 0 };
+  const receiver = {
+    awaitsConnection: false,
+    onHeaders: () => 0,
+    onResponse: () => 0,
+    onError: () => 0,
+  };
   expect(isRuntimeFetch()).toBe(false);
   expect(sendByDispatcher("http://127.0.0.1:26000", request, {}, receiver)).toBeUndefined();
 });

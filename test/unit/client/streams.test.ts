@@ -1,6 +1,7 @@
 /** Streams as values, in both directions. */
 import { beforeEach, describe, expect, test } from "bun:test";
 import { Readable } from "node:stream";
+import { createDriver } from "../../../src/adapters/unstorage.ts";
 import { createClient, GyreConnectionError } from "../../../src/client/client.ts";
 import { connectionRefused } from "../../support/cli-platform.ts";
 import { createNet, EU, stored, US } from "../../support/client-net.ts";
@@ -19,6 +20,15 @@ async function* chunksOf(count: number, bytes: number): AsyncGenerator<Uint8Arra
 }
 
 const textOf = (body: BodyInit | null | undefined) => new Response(body).text();
+
+test("the driver of unstorage stores the bytes that a buffer had at the call", async () => {
+  const buffer = Uint8Array.of(1, 2, 3);
+  const driver = createDriver({ client: scene.client });
+  const done = driver.setItemRaw("k", buffer);
+  buffer.fill(0);
+  await done;
+  expect([...((await driver.getItemRaw("k")) ?? [])]).toEqual([1, 2, 3]);
+});
 
 describe("a put of a stream", () => {
   test("stores a ReadableStream, a Node stream and a generator", async () => {
@@ -68,6 +78,47 @@ describe("a put of a stream", () => {
     await cancelled.promise;
   });
 
+  // The end of the call cancelled the source, which then looked complete, and a proxy could pass a part of the value on.
+  test("breaks its request off if a response comes before the end of its source", async () => {
+    const source = new ReadableStream<Uint8Array>({
+      start: (controller) => controller.enqueue(Uint8Array.of(1)),
+    });
+    let rest: Promise<unknown> | undefined;
+    let aborts: AbortSignal | null | undefined;
+    const fetch = async (_url: string, { body, signal }: RequestInit) => {
+      const reader = (body as ReadableStream).getReader();
+      await reader.read();
+      rest = reasonOf(reader.read());
+      aborts = signal;
+      return new Response("Bad Gateway", { status: 502 });
+    };
+    await reasonOf(createClient({ endpoints: EU, world: { fetch } }).put("k", source));
+    expect(await rest).toBeInstanceOf(Error);
+    expect(aborts?.aborted).toBe(true);
+  });
+
+  test("stores text that is split within a surrogate pair", async () => {
+    await scene.client.put("k", Readable.from("a😀b😀".split("")));
+    expect(await scene.other.getText("k")).toBe("a😀b😀");
+  });
+
+  test.each([
+    ["numbers", () => Readable.from(Uint8Array.of(1, 2))],
+    ["half of a surrogate pair at its end", () => Readable.from(["a", "\ud83d"])],
+  ])("is refused with %s", async (_what, source) => {
+    expect(await reasonOf(scene.client.put("k", source()))).toBeInstanceOf(TypeError);
+    expect(scene.world.store.puts).toEqual([]);
+  });
+
+  // An application that repeated a put with the same source replaced the value with an empty one.
+  test("is refused with a source that an earlier put has read", async () => {
+    for (const source of [new Blob(["aabb"]).stream(), Readable.from(["aabb"]), chunksOf(2, 2)]) {
+      await scene.client.put("k", source);
+      expect(await reasonOf(scene.client.put("k", source))).toBeInstanceOf(TypeError);
+      expect(await scene.other.getText("k")).toBe("aabb");
+    }
+  });
+
   // The chunk took the upload past what it keeps, and the retry stored only the rest of the value.
   test("is repeated whole if a large chunk arrives during the pause before a retry", async () => {
     const chunks = ["a".repeat(10), "b".repeat(300_000), "c".repeat(10)];
@@ -86,7 +137,7 @@ describe("a put of a stream", () => {
       }
       const reader = (body as ReadableStream).getReader();
       await reader.read();
-      openRead = reader.read();
+      openRead = reasonOf(reader.read());
       await new Promise((resolve) => setImmediate(resolve));
       throw connectionRefused(EU);
     };

@@ -26,10 +26,12 @@ const connect = (options = {}): WatchedClient =>
 
 type Damage = (response: Response) => Promise<Response>;
 
-/** Half of a number would still be one. */
+/** Half of a number would still be one. Without Gyre-Size, as from a node of 0.8.0. */
 const cut: Damage = async (response) => {
   const text = await response.text();
-  return new Response(text.startsWith("{") ? text.slice(0, text.length / 2) : "", response);
+  const rest = new Response(text.startsWith("{") ? text.slice(0, text.length / 2) : "", response);
+  rest.headers.delete("gyre-size");
+  return rest;
 };
 const replaced: Damage = async ({ status }) =>
   new Response("<p>Done</p>", {

@@ -81,7 +81,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     endpoints: ["contract", "transport"],
     calls: ["contract", "transport", "endpoints"],
     batching: ["contract", "transport", "encoding"],
-    queue: ["contract", "transport", "batching"],
+    queue: ["contract", "undici", "transport", "batching"],
     coalesce: ["contract", "transport", "endpoints", "calls", "batching", "queue"],
     watch: ["contract", "transport", "encoding", "endpoints"],
     operations: ["contract", "transport", "encoding", "watch"],
