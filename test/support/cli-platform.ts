@@ -7,7 +7,6 @@ import { runCli } from "../../src/cli/main.ts";
 import { fileText } from "../../src/config/file-text.ts";
 import type { CliFiles, Platform, Sha256 } from "../../src/program/platform/platform.ts";
 import type { HttpWorld } from "./http-world.ts";
-import { withoutClientWarnings } from "./warnings.ts";
 
 export type FakeServer = (request: {
   readonly url: string;
@@ -144,7 +143,7 @@ export function createFakePlatform(): FakePlatform {
     stderrIsTerminal: false,
     confirms: false,
     stopListeners,
-    run: (...argv) => withoutClientWarnings(() => runCli(argv, platform)),
+    run: (...argv) => runCli(argv, platform),
   };
   return platform;
 }

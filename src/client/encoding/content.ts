@@ -29,7 +29,11 @@ export function exactJson<T>(value: GyreValue, key: string): T {
   return parseValue(value.text(), key, (text) => parseJson(text, "value")) as T;
 }
 
-function parseValue(text: string, key: string | undefined, parse: (text: string) => unknown): unknown {
+function parseValue(
+  text: string,
+  key: string | undefined,
+  parse: (text: string) => unknown,
+): unknown {
   try {
     // A JSON parser may ignore a byte order mark (RFC 8259, section 8.1), which editors on Windows write.
     return parse(text.replace(/^\uFEFF/, ""));

@@ -3,7 +3,6 @@ import { createHash } from "node:crypto";
 import type { GyreClient } from "../../../src/client/client.ts";
 import { worldOf } from "../../../src/client/coordination/algorithm.ts";
 import { ClientCluster } from "../../support/client-cluster.ts";
-import { withoutClientWarnings } from "../../support/warnings.ts";
 
 /** Starts three nodes for the calling file. Returns a `test` whose body runs while their virtual time passes. */
 export function withCluster() {
@@ -26,7 +25,7 @@ export function withCluster() {
     await cluster.stop();
   });
   return (name: string, body: (cluster: ClientCluster) => Promise<void>) =>
-    test(name, () => withoutClientWarnings(() => cluster.run(() => body(cluster))));
+    test(name, () => cluster.run(() => body(cluster)));
 }
 
 /** Gives a client the nodes' virtual time of day, with which the session store compares a key's expiry. */
