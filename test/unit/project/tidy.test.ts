@@ -102,6 +102,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     "anti-entropy": [...DATA_PATH, "transfer"],
     recovery: DATA_PATH,
     put: [...DATA_PATH, "get"],
+    judge: [...DATA_PATH, "put"],
     counters: ["get", "put", "replica"],
     bulk: ["replica"],
     backup: [...DATA_PATH, "atomic", "get", "put", "bulk"],
