@@ -63,7 +63,9 @@ export async function deleteRange(
       return fail(error);
     }
   };
-  for await (const { keys } of pagesOf(range, (next) => read(() => listPage(next)))) {
+  // A key whose policy shows a tombstone may still have a value beside it.
+  const listed: ListOptions = { ...range, conflict: range.conflict ?? "siblings" };
+  for await (const { keys } of pagesOf(listed, (next) => read(() => listPage(next)))) {
     await deleteKeys(
       keys.map(({ name }) => name),
       {

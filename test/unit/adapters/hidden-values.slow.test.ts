@@ -7,6 +7,7 @@ import { withCluster } from "./cluster.ts";
 const claim = withCluster();
 
 const WAYS: Record<string, (client: GyreClient, prefix: string) => Promise<unknown>> = {
+  deleteAll: (client, prefix) => client.deleteAll({ prefix }),
   clear: (client, defaultPrefix) =>
     new Keyspace({ client, namespace: "default" }, { entryPoint: "test", defaultPrefix }).clear(),
 };
