@@ -441,8 +441,8 @@ export const REPAIR_MEMORY_MS = 2 * SCRUB_INTERVAL_MS;
 /** Fallbacks that one read asks. The ring may have hundreds, but a hint is nearly always on the first. */
 export const FALLBACK_READS_MAX = 8;
 /**
- * How long the read before a delete or a conditional put awaits an owner beyond its quorum, unless that owner is usually
- * slower. Then: it counts as unreachable, and a write that only this owner and fallbacks have is missed.
+ * How long the read before a delete or a conditional put awaits an owner beyond its quorum, unless that owner is
+ * usually slower. Then: it counts as unreachable, and a write that only this owner and fallbacks have is missed.
  */
 export const OWNER_POLL_WAIT_MS = 1_000;
 /** Fallbacks that the same read asks if the key has one owner. The second has the hints while the first is away. */

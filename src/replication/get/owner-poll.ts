@@ -180,7 +180,7 @@ export class OwnerPoll {
     const { key, plan, deadlineMs, isContinued } = this.#terms;
     if (isContinued) return localRead(r, key, deadlineMs - this.#beganMs);
     if (!isUnsynced(r, key)) return localRead(r, key);
-    // The write takes in this node's row anyway, so it need not wait here for the fsync that would let it show that row.
+    // The write takes in this node's row anyway, so the poll need not wait until that row is durable.
     const isReadable = r.may.showRows && r.replica.read(key).state !== "unknown";
     const counts = isReadable && r.may.countForRow(key) && r.may.countForShard(plan.route);
     return { record: null, counts };

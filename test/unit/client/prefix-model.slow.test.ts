@@ -110,7 +110,9 @@ async function check(namespace: string, given: Scenario): Promise<void> {
   const isInRange = (key: string) =>
     key.startsWith(prefix) && !isBefore(key, start ?? "") && (!end || isBefore(key, end));
   const stored = [...model.keys()].filter((key) => !/deleted|expired/.test(model.get(key) ?? ""));
-  const listed = stored.filter((key) => isInRange(key) && (conflict || model.get(key) !== "raced"));
+  // Unlike a count, deleteAll always includes the values that a tombstone hides.
+  const doomed = stored.filter(isInRange);
+  const listed = doomed.filter((key) => conflict || model.get(key) !== "raced");
   const range = {
     prefix: root + prefix,
     ...(start && { start: root + start }),
@@ -122,7 +124,7 @@ async function check(namespace: string, given: Scenario): Promise<void> {
   expect(await client.count(range)).toBe(listed.length);
 
   const mayWrite = given.rights !== "lister";
-  if (!mayWrite && listed.length > 0)
+  if (!mayWrite && doomed.length > 0)
     expect(await reasonOf(client.deleteAll(deletion))).toMatchObject({ code: "forbidden" });
   const rivalry = rivals.map(async ({ key, atMs, deletes }) => {
     await cluster.sleep(atMs);
@@ -132,13 +134,14 @@ async function check(namespace: string, given: Scenario): Promise<void> {
   await Promise.all(rivalry);
   const contested = new Set(rivals.map(({ key }) => key));
   const calm = (keys: Iterable<string>) => [...keys].filter((key) => !contested.has(key));
-  expect(number).toBeGreaterThanOrEqual(calm(listed).length);
-  expect(number).toBeLessThanOrEqual(calm(listed).length + [...contested].filter(isInRange).length);
+  const least = calm(mayWrite ? doomed : listed).length;
+  expect(number).toBeGreaterThanOrEqual(least);
+  expect(number).toBeLessThanOrEqual(least + [...contested].filter(isInRange).length);
 
   // Gets, because a key that lists miss would be missed twice.
   const exists = async (key: string) =>
     (await owner.get(root + key, { conflict: "siblings" })).status !== "missing";
-  const stays = (key: string) => stored.includes(key) && !(mayWrite && listed.includes(key));
+  const stays = (key: string) => stored.includes(key) && !(mayWrite && doomed.includes(key));
   const keys = calm(model.keys());
   expect(await Promise.all(keys.map(exists))).toEqual(keys.map(stays));
   for (const key of contested) {
