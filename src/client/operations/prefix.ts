@@ -64,7 +64,7 @@ export async function deleteRange(
     }
   };
   // A key whose policy shows a tombstone may still have a value beside it.
-  const listed: ListOptions = { ...range, conflict: range.conflict ?? "siblings" };
+  const listed: typeof range = { ...range, conflict: range.conflict ?? "siblings" };
   for await (const { keys } of pagesOf(listed, (next) => read(() => listPage(next)))) {
     await deleteKeys(
       keys.map(({ name }) => name),
