@@ -17,6 +17,8 @@ const SMOKE_SEED = 8;
 /** It has an atomic key and a counter. */
 const ATOMIC_SEED = 7;
 const WATCH_SEED = 2;
+/** It has orderly restarts. */
+const APPLICATIONS_SEED = 10;
 
 function hashUnder(runtime: readonly string[], seed: number, profile: Profile): string {
   const [program = "", ...flags] = runtime;
@@ -42,6 +44,7 @@ describe("the simulator replays", () => {
       [SMOKE_SEED, "smoke"],
       [ATOMIC_SEED, "atomic"],
       [WATCH_SEED, "watch"],
+      [APPLICATIONS_SEED, "applications"],
     ];
     for (const [seed, profile] of runs) {
       const hashes = RUNTIMES.map((runtime) => hashUnder(runtime, seed, profile));

@@ -54,7 +54,11 @@ export class Listeners {
       const running = process.node as GyreNode;
       const peer: GyreNode["peer"] = (request) => {
         listener.peerRequests++;
-        return running.peer(request).finally(() => listener.peerRequests--);
+        const response = running.peer(request);
+        // Beside the response, because `finally` would delay it by a number of promise jobs that depends on the runtime.
+        const ended = (): number => listener.peerRequests--;
+        response.then(ended, ended);
+        return response;
       };
       process.node = { ...running, peer };
     };

@@ -117,19 +117,22 @@ export class ApplicationRun {
     await this.#boot(machine);
   }
 
-  /** Kills the machine, or cuts it off from the others. Applications still reach one that is cut off. */
+  /** Kills the machine, or cuts it off from all others or from one. Applications still reach it then. */
   async #strike(machine: SimMachine): Promise<void> {
-    const { network, nodes } = this.#world;
+    const { network } = this.#world;
     const forMs = this.#random.pick([50, 500, 3_000, 6_000]);
-    if (this.#random.chance(0.5)) {
+    if (this.#random.chance(0.3)) {
       this.#world.count("machine killed beside applications");
       for (const node of machine.nodes) this.#listeners.kill(node);
       await this.#pass(forMs);
       return await this.#boot(machine);
     }
     this.#world.count("machine cut off beside applications");
+    const others = this.#machines.filter((other) => other !== machine);
+    // Behind a single cut link both ends have a quorum, and so each may have a judge.
+    const beyond = this.#random.chance(0.3) ? others : [this.#random.pick(others)];
     for (const { index: inside } of machine.nodes) {
-      for (const { index: outside } of nodes.filter((node) => node.machine !== machine)) {
+      for (const { index: outside } of beyond.flatMap(({ nodes }) => nodes)) {
         network.cut(inside, outside);
         network.cut(outside, inside);
       }

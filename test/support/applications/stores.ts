@@ -2,7 +2,7 @@
 import { createKVNamespace } from "../../../src/adapters/cloudflare.ts";
 import { createKeyv5Store, createKeyvStore } from "../../../src/adapters/keyv.ts";
 import { createDriver } from "../../../src/adapters/unstorage.ts";
-import type { BatchOperation, BatchResult, GyreClient } from "../../../src/client/client.ts";
+import { type BatchOperation, type BatchResult, type GyreClient, GyreError } from "../../../src/client/client.ts";
 
 /** Its methods reject with the client's errors. */
 export interface Store {
@@ -48,6 +48,11 @@ export function clientStores(client: GyreClient): Store[] {
   ];
 }
 
+/** Workers KV has errors of its own, whose cause is the server's. */
+function throwCause(error: Error): never {
+  throw error.cause instanceof GyreError ? error.cause : error;
+}
+
 /** The adapters for plain namespaces, called as their host libraries call them. */
 export function adapterStores(client: GyreClient): Store[] {
   const keyv = createKeyvStore({ client });
@@ -79,9 +84,9 @@ export function adapterStores(client: GyreClient): Store[] {
     {
       name: "Workers KV",
       prefix: "",
-      set: (key, text) => kv.put(key, text),
-      get: (key) => kv.get(key),
-      delete: (key) => kv.delete(key),
+      set: (key, text) => kv.put(key, text).catch(throwCause),
+      get: (key) => kv.get(key).catch(throwCause),
+      delete: (key) => kv.delete(key).catch(throwCause),
     },
   ];
 }
