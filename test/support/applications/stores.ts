@@ -2,7 +2,12 @@
 import { createKVNamespace } from "../../../src/adapters/cloudflare.ts";
 import { createKeyv5Store, createKeyvStore } from "../../../src/adapters/keyv.ts";
 import { createDriver } from "../../../src/adapters/unstorage.ts";
-import { type BatchOperation, type BatchResult, type GyreClient, GyreError } from "../../../src/client/client.ts";
+import {
+  type BatchOperation,
+  type BatchResult,
+  type GyreClient,
+  GyreError,
+} from "../../../src/client/client.ts";
 
 /** Its methods reject with the client's errors. */
 export interface Store {
