@@ -47,6 +47,8 @@ export interface Call {
   readonly isIdempotent?: boolean;
   /** It makes several requests, each with a timeout of its own. */
   readonly hasSteps?: true;
+  /** A watch or a lock. It has its own timeouts, takes no part in a session, and is not aborted. */
+  readonly isLasting?: true;
   /** Default: one, with all keys. */
   readonly parts?: readonly Part[];
   /** One promise for each part. */
@@ -56,7 +58,7 @@ export interface Call {
 export type Keys = readonly [Key, ...Key[]];
 
 /** `id` makes the call's values differ from all others. */
-type Maker = (pick: Pick, id: number) => Call;
+export type Maker = (pick: Pick, id: number) => Call;
 
 export const DAY_SECONDS = 86_400;
 /** Unix seconds, far enough ahead to be told from an expiry that a `ttl` has set. */
@@ -139,9 +141,17 @@ const put: Maker = (pick, id) => {
     options: { ...options, condition, bytes },
     ...on(pick, pick(KINDS)),
     isIdempotent: isIdempotent(condition),
-    run: (client, [key], more) => [
-      client.put(key.name, value, { ...options, ...CONDITIONS[condition](key), ...more }),
-    ],
+    run: (client, [key], more) => {
+      const buffer = new TextEncoder().encode(value);
+      const done = client.put(key.name, buffer, {
+        ...options,
+        ...CONDITIONS[condition](key),
+        ...more,
+      });
+      // The caller may reuse it, although the call may still wait.
+      buffer.fill(0);
+      return [done];
+    },
   };
 };
 

@@ -201,8 +201,10 @@ function hasRunOutOfTime(
 
 /** A proxy may cut a response for its size. So the gets of a batch that was cut go alone, even without retries. */
 function isRepeatedAlone({ scenario }: SeedRecord, { isBatched, requests }: Case): boolean {
-  const [first] = requests.flatMap(({ operations }) => operations.filter(({ met }) => met));
-  return scenario.retries === 0 && isBatched && first?.met === "truncated body" && !first.isWrite;
+  const hit = requests.find(({ operations }) => operations.some(({ met }) => met));
+  const first = hit?.operations.find(({ met }) => met);
+  const isInBatch = isBatched && hit?.line.includes("/v1/batch/") === true;
+  return scenario.retries === 0 && isInBatch && first?.met === "truncated body" && !first.isWrite;
 }
 
 function* checkRequests({ tokens }: SeedRecord, each: Case): Generator<Finding> {

@@ -1,5 +1,6 @@
 /** Counts what the seeds have reached. Without this, a client that never batched would pass every check. */
 import { type Case, casesOf, isComparable, isShared } from "./checker.ts";
+import { HAS_DISPATCHER } from "./dispatcher.ts";
 import type { Exchange } from "./proxy.ts";
 import type { SeedRecord, Way } from "./run.ts";
 import { FAULTS, REASONS, TROUBLE_KINDS } from "./scenario.ts";
@@ -15,6 +16,7 @@ const CALLS = [
   ...BATCHED_CALLS,
   ...["get if changed", "getMany", "getTogether", "list", "add", "add to a counter", "touch"],
   ...["getAndTouch", "take", "batch", "commit", "transact"],
+  ...["put of a stream", "getStream", "locks of one key"],
   ...["gets of one key", "puts of one key", "adds to one key", "updates of one key"],
 ];
 const CODES = [
@@ -40,6 +42,10 @@ const REQUIRED: readonly string[] = [
   ...REASONS.map((reason) => `aborted with: ${reason}`),
   ...["succeeded", "failed", "unknown"].map((kind) => `a write has met a fault, and ${kind}`),
   ...["aborted", "failed"].map((kind) => `never sent, and ${kind}`),
+  ...["put of a stream", "getStream", "watch", "locks of one key"].map(
+    (name) => `a fault has met: ${name}`,
+  ),
+  ...(HAS_DISPATCHER ? ["dispatcher: a fault is compared with the same alone"] : []),
   "a call in a session",
   "a request is rate-limited",
   "a request is routed to an owner",
@@ -87,6 +93,9 @@ function* reachedByCall(seed: SeedRecord, each: Case, alone: readonly Case[]): G
     yield `${way}: a call has waited`;
     yield `waited: ${call.name}`;
   }
+  if (history) yield `a fault has met: ${call.name}`;
+  if (way === "dispatcher" && isComparable(seed, each, alone[call.id] as Case))
+    yield "dispatcher: a fault is compared with the same alone";
   if (isBatched) {
     yield `${way}: ${call.name} in a batch`;
     if (call.namespace === "atomic" && !call.isRead) yield `${way}: an atomic write in a batch`;

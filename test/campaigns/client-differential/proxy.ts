@@ -43,6 +43,9 @@ interface Item {
 /** With large values, one connection carries this much. Alone a get takes 0.7 s, and 15 in one batch time out. */
 const BYTES_PER_MS = 190;
 
+/** As documented for a put of a stream. */
+const REPLAYED_BYTES_MAX = 256 * 1024;
+
 const decoder = new TextDecoder();
 
 export class FaultyProxy {
@@ -77,7 +80,9 @@ export class FaultyProxy {
     const nodes = this.#nodes;
     const { method = "GET" } = init;
     const sentMs = nodes.nowMs();
-    const body = await copyOf(init.body);
+    // A put's stream is read only once it is known how far it gets.
+    const upload = method === "PUT" && init.body instanceof ReadableStream ? init.body : undefined;
+    const body = upload ? null : await copyOf(init.body);
     const exchange: Exchange = {
       line: `${method} ${url.port}${url.pathname}${url.search}`,
       node: Number(url.port) - FIRST_PORT,
@@ -88,15 +93,30 @@ export class FaultyProxy {
     this.exchanges.push(exchange);
     const fault = this.#faultOf(exchange);
     let reply: Reply | undefined;
+    const isKeptOff =
+      fault === "refused" || fault === "521" || fault === "502" || fault === "silence";
+    if (upload && isKeptOff) void readTwice(upload);
     await nodes.sleep(oneWayMs);
-    if (fault !== "refused" && fault !== "521" && fault !== "502" && fault !== "silence") {
-      const response = await nodes.fetch(url.href, { method, headers: exchange.headers, body });
-      const { status, headers } = response;
-      reply = { status, headers, body: new Uint8Array(await response.arrayBuffer()) };
-      exchange.status = status;
-      noteResults(exchange, reply);
+    try {
+      if (!isKeptOff) {
+        const sent = {
+          method,
+          headers: exchange.headers,
+          body: upload ? await copyOf(upload) : body,
+        };
+        const response = await nodes.fetch(url.href, sent);
+        exchange.status = response.status;
+        // The client waits out a rate limit, except with a stream whose beginning it no longer has.
+        if (response.status === 429 && upload && (sent.body?.length ?? 0) > REPLAYED_BYTES_MAX)
+          for (const operation of exchange.operations) operation.met = "rate_limited";
+        const isLive = response.ok && url.pathname.startsWith("/v1/watch/");
+        if (isLive && fault === undefined) return notingEnd(exchange, response);
+        reply = await replyOf(response, isLive);
+        noteResults(exchange, reply);
+      }
+    } finally {
+      this.open--;
     }
-    this.open--;
     if (fault === "silence") this.#noteFault(exchange, fault);
     else await nodes.sleep(oneWayMs);
     if (fault === undefined) return this.#intact(reply as Reply);
@@ -135,7 +155,7 @@ export class FaultyProxy {
 
   async #damaged(exchange: Exchange, given: Fault, reply: Reply): Promise<Response> {
     if (given === "silence") return await new Promise<never>(() => undefined);
-    const fault = given.endsWith("body") ? cutOf(exchange, given, reply) : given;
+    const fault = given.endsWith("body") ? cutOf(given, reply) : given;
     this.#noteFault(exchange, fault);
     exchange.failedMs = this.#nodes.nowMs();
     switch (fault) {
@@ -158,10 +178,36 @@ export class FaultyProxy {
   }
 }
 
-/** A response without a body can only be lost whole. And no client can tell that a bare value is truncated. */
-function cutOf({ line }: Exchange, wanted: Fault, { status, body }: Reply): Fault {
+/** A node reports the failure of a watch in its stream. */
+function notingEnd({ operations }: Exchange, response: Response): Response {
+  const transform: Transformer<Uint8Array>["transform"] = (chunk, controller) => {
+    const code = /^event: end\n.*"code":"(\w+)"/m.exec(decoder.decode(chunk))?.[1];
+    if (code) for (const operation of operations) operation.met = code;
+    controller.enqueue(chunk);
+  };
+  return new Response(response.body?.pipeThrough(new TransformStream({ transform })), response);
+}
+
+/** Of a watch, only the first chunk. */
+async function replyOf(response: Response, isLive: boolean): Promise<Reply> {
+  const { status, headers } = response;
+  if (!isLive) return { status, headers, body: new Uint8Array(await response.arrayBuffer()) };
+  const reader = (response.body as ReadableStream<Uint8Array>).getReader();
+  const { value = [] } = await reader.read();
+  await reader.cancel();
+  return { status, headers, body: new Uint8Array(value) };
+}
+
+/** As a runtime does before it learns of a failure. The second read may outlast the attempt. */
+async function readTwice(upload: ReadableStream): Promise<void> {
+  const reader = upload.getReader();
+  await Promise.allSettled([reader.read(), reader.read()]);
+}
+
+/** A response without a body can only be lost whole. A refusal that is truncated counts as a proxy's page. */
+function cutOf(wanted: Fault, { status, body }: Reply): Fault {
   if (body.length === 0) return "lost response";
-  return line.includes("/v1/kv/") || status !== 200 ? "broken body" : wanted;
+  return status === 200 ? wanted : "broken body";
 }
 
 /** As Node's fetch reports it. */
@@ -172,7 +218,7 @@ function fetchFailed(fields: { readonly code: string; readonly syscall?: string 
 function operationsOf(method: string, url: URL, body: Body): Operation[] {
   const [, , route, , ...path] = url.pathname.split("/");
   let found: readonly { readonly op: string; readonly key: string }[] = [];
-  if (route === "kv") {
+  if (route === "kv" || route === "watch") {
     const key = url.searchParams.get("key") ?? decodeURIComponent(path.join("/"));
     found = [{ op: method.toLowerCase(), key }];
   } else if (route === "keys") found = [{ op: "get", key: url.searchParams.get("prefix") ?? "" }];

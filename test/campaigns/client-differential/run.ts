@@ -11,6 +11,7 @@ import { coalesce } from "../../../src/client/coalesce/coalesce.ts";
 import { BATCHING } from "../../../src/client/contract/batching.ts";
 import { routing } from "../../../src/client/routing/routing.ts";
 import { type Key, type Keys, NAMESPACES } from "./calls.ts";
+import { HAS_DISPATCHER, installDispatcher } from "./dispatcher.ts";
 import { Nodes, urlOf, type Wanted } from "./nodes.ts";
 import { type Outcome, ofError, ofResult } from "./outcomes.ts";
 import { type Exchange, FaultyProxy } from "./proxy.ts";
@@ -33,9 +34,12 @@ const WAYS = {
   backlog: ({ connections, batching }) => ({ connections, [BATCHING]: batching }),
   coalesced: () => ({ coalesce }),
   "coalesced and waiting": ({ connections }) => ({ connections, coalesce }),
+  dispatcher: () => ({ connections: UNBOUNDED }),
 } satisfies Record<string, (scenario: Scenario) => Partial<ClientOptions>>;
 export type Way = keyof typeof WAYS;
-const WAY_NAMES = Object.keys(WAYS) as readonly Way[];
+const WAY_NAMES = (Object.keys(WAYS) as Way[]).filter(
+  (way) => way !== "dispatcher" || HAS_DISPATCHER,
+);
 
 export interface CallRecord {
   readonly startedMs: number;
@@ -83,6 +87,7 @@ export function runScenario(scenario: Scenario): Promise<SeedRecord> {
     const before = await nodes.read(wantedBy(writes, "reference"));
     nodes.acknowledged.clear();
     const [reference, ...others] = WAY_NAMES.map((way) => new Runner(nodes, scenario, way, keys));
+    using _ = { [Symbol.dispose]: () => others.at(-1)?.restoreDispatcher?.() };
     if (scenario.isWarm) await Promise.all(others.map((runner) => runner.warmUp()));
     const ways = [await (reference as Runner).run(), ...(await inTrouble(nodes, scenario, others))];
     const { acknowledged, tokens } = nodes;
@@ -128,6 +133,7 @@ async function inTrouble(
 
 /** The clients of one way. They share their connections, as those of one process do. */
 class Runner {
+  readonly restoreDispatcher: (() => void) | undefined;
   readonly #nodes: Nodes;
   readonly #scenario: Scenario;
   readonly #way: Way;
@@ -141,11 +147,14 @@ class Runner {
     this.#way = way;
     this.#keys = keys;
     this.#proxy = new FaultyProxy(nodes, scenario);
+    const world = nodes.worldOf(this.#proxy.fetch);
+    const { fetch, sendsOnce, ...time } = world;
+    if (way === "dispatcher") this.restoreDispatcher = installDispatcher(this.#proxy.fetch);
     const options: ClientOptions = {
       endpoints: Array.from({ length: scenario.endpoints }, (_, node) => urlOf(node)),
       retries: scenario.retries,
       routing: scenario.hasRouting && routing,
-      world: nodes.worldOf(this.#proxy.fetch),
+      world: way === "dispatcher" ? time : world,
       ...WAYS[way](scenario),
     };
     for (const user of new Set<User>(["owner", ...scenario.calls.map((call) => call.user)])) {

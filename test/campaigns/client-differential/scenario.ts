@@ -2,6 +2,7 @@
 import type { Batching } from "../../../src/client/contract/batching.ts";
 import { type Pick, seededPick } from "../../support/client-calls.ts";
 import { type Call, MIXES } from "./calls.ts";
+import { LASTING } from "./lasting-calls.ts";
 
 /** What a proxy can do to a request. The first four keep it from the node. */
 export const FAULTS = [
@@ -91,6 +92,8 @@ const TROUBLES: readonly Trouble["kind"][] = [
 export const TROUBLE_KINDS = [...new Set(TROUBLES)];
 
 const CALLS = 20;
+/** So many more are streams, watches or locks. */
+const LASTING_CALLS = 2;
 /** So long that no call may blame it for having waited. */
 const AMPLE_TIMEOUT_MS = 60_000;
 const DEFAULT_TIMEOUT_MS = 10_000;
@@ -120,6 +123,7 @@ export function scenarioOf(seed: number): Scenario {
       ...(kind === "aborts" && pick([true, false]) && { abort }),
     };
   });
+  if (mix === MIXES.all) calls.push(...lastingCalls(seed, trouble, oneWayMs));
   const isTimeShort = kind === "short timeouts" || kind === "large values";
   const needsFailover = kind === "one endpoint down" || kind === "aborts";
   // Without retries a call neither waits for a rate limit nor leaves a dead endpoint.
@@ -137,6 +141,25 @@ export function scenarioOf(seed: number): Scenario {
     hasRouting: isWarm && pick([true, false, false]),
     isWarm,
   };
+}
+
+function lastingCalls(seed: number, trouble: Trouble, oneWayMs: number): PlannedCall[] {
+  const pick = seededPick(-seed);
+  return Array.from({ length: LASTING_CALLS }, (_, index) => {
+    const id = CALLS + index;
+    const call = pick(LASTING)(pick, id);
+    const isAborted = trouble.kind === "aborts" && !call.isLasting;
+    return {
+      ...call,
+      id,
+      user: "owner",
+      inSession: false,
+      isMarked: true,
+      startMs: 0,
+      timeoutMs: call.isLasting ? AMPLE_TIMEOUT_MS : timeoutOf(trouble, pick),
+      ...(isAborted && { abort: { afterMs: pick([0, 1, 2]) * oneWayMs, reason: pick(REASONS) } }),
+    };
+  });
 }
 
 function troubleOf(seed: number, pick: Pick): Trouble {
