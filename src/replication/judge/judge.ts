@@ -25,6 +25,7 @@ import { isConditional } from "../replica/precondition.ts";
 import type { PutOutcome, PutRequest } from "../replica/requests.ts";
 import type { PutPlan } from "../routing/plan.ts";
 import { isResponsive, type Route } from "../routing/route.ts";
+import { LateOwners } from "./late-owners.ts";
 import { Turns } from "./turns.ts";
 
 export interface JudgedPut {
@@ -55,6 +56,7 @@ export class Judge {
   readonly #r: Replication;
   readonly #toJudge: Turns;
   readonly #toCoordinator: Turns;
+  readonly #late: LateOwners;
   readonly #absences = new Set<Absence>();
   /** The writes that are in the second stage here. */
   readonly #deciding = new Set<Promise<PutOutcome>>();
@@ -65,6 +67,7 @@ export class Judge {
     this.#r = r;
     this.#toJudge = new Turns(r);
     this.#toCoordinator = new Turns(r);
+    this.#late = new LateOwners(r);
   }
 
   /** A write below `quorum` stays in its region, and an older node would coordinate whatever it is sent. */
@@ -114,7 +117,7 @@ export class Judge {
     await Promise.allSettled(this.#deciding);
   }
 
-  /** A member is back, so a failure to reach it that is still on its way no longer counts. */
+  /** A member is back, so the failures to reach it no longer count for the writes that are under way. */
   noteReturn(): void {
     this.#returns++;
   }
@@ -165,7 +168,10 @@ export class Judge {
   async #travel(trip: Trip, stage: Stage): Promise<PutOutcome | null> {
     const { r, putPath, request, deadlineMs } = trip;
     const tried = new Set<NodeId>();
+    let returns = this.#returns;
     const choose = (): Choice | PutOutcome | null => {
+      if (returns !== this.#returns) tried.clear();
+      returns = this.#returns;
       const plan = putPath.plan(request);
       if ("status" in plan) return plan;
       const node = stage.candidates(plan.route).find((one) => !tried.has(one));
@@ -186,13 +192,11 @@ export class Judge {
         // After the deadline the client may write again, and this write would hide that one.
         if (timeoutMs <= 0) return { status: "overloaded" };
         const timed = { ...request, timeoutMs };
-        const returns = this.#returns;
         const result = await (node === r.self
           ? stage.here(timed, choice.plan)
-          : forwardTo(r, timed, choice));
+          : this.#forward(trip, timed, choice));
         if (!(result instanceof PeerError) && result.status !== "disk-full") return result;
-        const isOutdated = returns !== this.#returns || hasNewerLayout(r, choice);
-        if (result instanceof PeerError && isOutdated) continue;
+        if (result instanceof PeerError && hasNewerLayout(r, choice)) continue;
         tried.add(node);
         const outcome = stage.onRefusal(node, refusalOf(result));
         if (outcome !== null) return outcome;
@@ -201,6 +205,20 @@ export class Judge {
       }
     }
     return { status: "overloaded" };
+  }
+
+  /** As `forwardTo`, but a node that is overdue must first show that it responds. */
+  async #forward(
+    { r, deadlineMs }: Trip,
+    request: PutRequest,
+    choice: Choice,
+  ): Promise<PutOutcome | PeerError> {
+    if (!r.peerTimes.isOverdue(choice.node)) return await forwardTo(r, request, choice);
+    const hangs = await this.#late.hangs(choice.node, deadlineMs);
+    const timeoutMs = deadlineMs - r.env.clock.monotonicMs();
+    if (timeoutMs <= 0) return { status: "overloaded" };
+    if (hangs) return new PeerError("unreachable", "timeout", "Not sent: the owner is silent");
+    return await forwardTo(r, { ...request, timeoutMs }, choice);
   }
 }
 

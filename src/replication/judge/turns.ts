@@ -4,8 +4,8 @@ import type { Key } from "../../core/base/key.ts";
 import { within } from "../../env/worker.ts";
 import type { Needs } from "../replica/context.ts";
 
-/** How often a waiting write checks whether the node of its rivals still responds. */
-const CHECK_EVERY_MS = 50;
+/** How often a waiting write checks whether the node that it waits for still responds. */
+export const CHECK_EVERY_MS = 50;
 
 /** Consecutive writes of one key that go to the same node. That node orders them, so they run together. */
 interface Group {

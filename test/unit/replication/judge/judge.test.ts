@@ -157,6 +157,24 @@ test("a write waits for its rival at a judge that has announced its stop, but no
   }
 });
 
+test("a write that has missed the judge, and then waited for a rival, goes to the judge once that is back", async () => {
+  const { world, first, second, create, coordinators, wait } = setUp();
+  const setForwards = (fate: "silence" | "refuse" | "deliver"): void => {
+    world.also = (_from, _to, kind) => (kind === "forward" ? fate : "deliver");
+  };
+  setForwards("silence");
+  const rival = create(second, { timeoutMs: 1_000 });
+  await wait(10);
+  setForwards("refuse");
+  const waiting = create(second);
+  await wait(10);
+  setForwards("deliver");
+  second.coordinator.judge.noteReturn();
+  await world.settle(rival);
+  expect(await world.settle(waiting)).toBe("ok");
+  expect(coordinators().map(({ id }) => id)).toEqual([first.id]);
+});
+
 test("a judge leaves only when its writes have ended, and hands on those that arrive meanwhile", async () => {
   const { world, first, second, create, wait } = setUp();
   const running = create(first);
