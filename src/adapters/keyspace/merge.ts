@@ -13,14 +13,19 @@ const IDENTIFIERS = ["id", "_id"];
 export function merge(base: unknown, mine: unknown, stored: unknown): unknown {
   if (isSame(mine, base) || isSame(mine, stored)) return stored;
   if (isSame(stored, base)) return mine;
-  if (isAbsent(stored) && !isAbsent(base)) return stored;
+  if (isCleared(stored) && !isCleared(base)) return stored;
   if (Array.isArray(mine) && Array.isArray(stored))
     return mergeLists(Array.isArray(base) ? base : [], mine, stored);
-  if (!(isFields(mine) && isFields(stored))) return mine;
+  if (!isFields(mine)) return mine;
+  // A change inside an object does not bring it back after it has been replaced.
+  if (!isFields(stored)) return isFields(base) && isSameThing(mine, base) ? stored : mine;
   const before = isFields(base) ? base : {};
-  if (IDENTIFIERS.every((name) => isSame(mine[name], stored[name])))
-    return mergeFields(before, mine, stored);
-  return IDENTIFIERS.every((name) => isSame(mine[name], before[name])) ? stored : mine;
+  if (isSameThing(mine, stored)) return mergeFields(before, mine, stored);
+  return isSameThing(mine, before) ? stored : mine;
+}
+
+function isSameThing(one: Fields, other: Fields): boolean {
+  return IDENTIFIERS.every((name) => isSame(one[name], other[name]));
 }
 
 /** Merges each field on its own. */
@@ -79,6 +84,7 @@ function fieldOf(fields: object, name: string): unknown {
   return Object.hasOwn(fields, name) ? Reflect.get(fields, name) : undefined;
 }
 
-function isAbsent(value: unknown): boolean {
-  return value === undefined || value === null;
+/** Programs log out with any of these. Zero is left out, because it is as often a count. */
+function isCleared(value: unknown): boolean {
+  return value === undefined || value === null || value === false || value === "";
 }
