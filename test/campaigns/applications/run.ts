@@ -14,8 +14,8 @@ import { Visitors } from "./visitors.ts";
 
 /** A row is reaped once it and every node have been quiet for this long. */
 const REAP_MS = QUIET_LIVES * MESSAGE_LIFE_MS;
-/** These stories begin during the first restarts. Most soon wait for their key to be reaped. */
-const WAITING_STORIES = 60;
+/** Stories at a time, which go on for at least this long. By then nearly each waits for its key to be reaped. */
+const WAITING = { stories: 60, beginningMs: 30_000 };
 /** The reapers get this long after the first row, before restarts stop them again. */
 const REAPING_MS = 45_000;
 const VISITORS = 3;
@@ -128,6 +128,7 @@ class Run {
     const waiting = reaping ? this.#start(REAPED) : undefined;
     for (let round = 0; round < restarts; round++) await this.#restartAll(load);
     if (waiting !== undefined) {
+      await this.#sleep(WAITING.beginningMs);
       const woken = waiting.end();
       await Promise.all([woken, this.#untilReaped().then(() => this.#restartAll(load))]);
     }
@@ -196,7 +197,7 @@ class Run {
     const stores = all()[0]?.stores ?? [];
     const hasUsedAll = (): boolean =>
       waitsForReaping || stores.every(({ name }) => workload.scenes.has(`delete through ${name}`));
-    const stories = waitsForReaping ? WAITING_STORIES : this.#options.stories;
+    const stories = waitsForReaping ? WAITING.stories : this.#options.stories;
     return this.#track(title, workload, isMixed ? judgeAsReleased : judgeHealthy, (isOver) =>
       workload.run(stories, () => isOver() && (hasUsedAll() || this.#abandoned.signal.aborted)),
     );
