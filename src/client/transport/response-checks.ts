@@ -11,7 +11,7 @@ let requests = 0;
 export function sizeErrorOf(headers: Headers, bytes: number): Error | undefined {
   const size = headers.get(SIZE);
   if (size === null || Number(size) === bytes) return undefined;
-  return new Error(`the response was cut or altered: it has ${bytes} bytes instead of ${size}`);
+  return new Error(`the response was cut or altered: its size is ${bytes} instead of ${size}`);
 }
 
 /**

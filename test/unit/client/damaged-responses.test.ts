@@ -62,7 +62,7 @@ for (const [name, [read, result, stored]] of Object.entries(CALLS)) {
 claim("the stream of a cut value fails instead of ending", async () => {
   const [client, key] = await cutting(1);
   const read = async () => await new Response((await client.getStream(key))?.body).text();
-  expect(String(await reasonOf(read()))).toContain("3 bytes instead of 7");
+  expect(String(await reasonOf(read()))).toContain("size is 3 instead of 7");
   expect(await read()).toBe("1000000");
 });
 

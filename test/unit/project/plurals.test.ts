@@ -40,6 +40,8 @@ const NOT_A_COUNT = [
 const NEVER_ONE = [
   "src/adapters/keyspace/values.ts: {content.length} bytes",
   "src/adapters/unstorage/options.ts: {bytesMax} bytes",
+  "src/client/coordination/lock.ts: {owner.length} characters",
+  "src/client/operations/update.ts: {count} concurrent values",
   "src/client/watch/several-keys.ts: {keys.length} keys",
 ];
 

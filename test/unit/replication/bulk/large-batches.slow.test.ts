@@ -26,7 +26,7 @@ async function sendSingleGet(cluster: DistantCluster, at: number): Promise<void>
 }
 
 describe("a batch of 1,000 operations", () => {
-  test("takes one round trip between regions, and two with conditions or idempotency keys", async () => {
+  test("takes one round trip between regions, two with idempotency keys, and three with conditions", async () => {
     const cluster = await DistantCluster.start(SIX, ROUND_TRIP_MS);
     const trips = ({ tookMs }: BatchResponse) => Math.round(tookMs / ROUND_TRIP_MS);
     const put = await cluster.batch(puts());
@@ -40,7 +40,7 @@ describe("a batch of 1,000 operations", () => {
     const keyed = await cluster.batch(puts((index) => ({ idempotencyKey: `once-${index}` })));
     const all = [put, got, swapped, stale, keyed];
     expect(all.map(statuses)).toEqual([[204], [200], [204], [412], [204]]);
-    expect(all.map(trips)).toEqual([1, 1, 2, 1, 2]);
+    expect(all.map(trips)).toEqual([1, 1, 3, 2, 2]);
     await cluster.pass(2 * SLICE_FALLBACK_AFTER_MIN_MS);
     expect(await cluster.total("gyre_hints_sent_total")).toBe(0);
   });
@@ -65,7 +65,7 @@ describe("a batch of 1,000 operations", () => {
     for (const silent of [1, 2]) {
       await sendSingleGet(cluster, 0);
       cluster.silent.add(silent);
-      const put = await cluster.batch(puts(() => ({ ifNoneMatch: '"none"' })));
+      const put = await cluster.batch(puts((at) => ({ idempotencyKey: `${silent}-${at}` })));
       const got = await cluster.batch(GETS);
       expect(statuses(put)).toEqual([204]);
       expectValues(got);
@@ -73,6 +73,16 @@ describe("a batch of 1,000 operations", () => {
       cluster.silent.clear();
       await cluster.pass(10_000);
     }
+  });
+
+  test("of conditional puts moves to the next owners if a judge has stopped responding", async () => {
+    const cluster = await DistantCluster.start(THREE, 0);
+    await sendSingleGet(cluster, 0);
+    cluster.silent.add(1);
+    await cluster.batch(puts().slice(0, 1));
+    await cluster.pass(300);
+    const put = await cluster.batch(puts(() => ({ ifNoneMatch: '"none"' })));
+    expect(statuses(put)).toEqual([204]);
   });
 
   test("starts all operations in time although those sent to a silent owner are stuck", async () => {
