@@ -5,7 +5,7 @@ import { GyreConnectionError, GyreError } from "../../client/contract/errors.ts"
 import type { WriteOptions, WriteResult } from "../../client/contract/types.ts";
 import { bytesToHex } from "../../core/base/bytes.ts";
 import { counted } from "../../core/base/counted.ts";
-import { CliError, usageError } from "../../program/platform/errors.ts";
+import { CliError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { explainClientError } from "../../program/remote/client-errors.ts";
 import { parseCount } from "../../program/remote/connection.ts";
@@ -38,10 +38,6 @@ export type WriteFlags = FlagsOf<typeof WRITE_ARGS>;
 
 export function writeOptionsOf(flags: WriteFlags): WriteOptions {
   const { context, "if-match": ifMatch, "if-none-match": ifNoneMatch } = flags;
-  for (const name of ["context", "if-match", "if-none-match"] as const) {
-    if (flags[name] === "")
-      throw usageError(`--${name} is empty. Leave it out to write in any case`);
-  }
   return {
     consistency: flags.consistency,
     w: parseCount("--w", flags.w, 1, 1000),
