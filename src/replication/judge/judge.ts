@@ -14,11 +14,11 @@
 import { hasClusterVersion } from "../../cluster/members/new-features.ts";
 import { PeerError } from "../../cluster/peers/wire/peer-channel.ts";
 import type { NodeId } from "../../core/base/ids.ts";
-import { MEMBERS_MAX, REQUEST_TIMEOUT_DEFAULT_MS } from "../../core/base/limits.ts";
+import { MEMBERS_MAX, PEER_SILENT_MS } from "../../core/base/limits.ts";
 import { isBelowQuorum } from "../../core/layout/consistency.ts";
 import { within } from "../../env/worker.ts";
 import { encodeForward, FORWARD } from "../messages/forward-message.ts";
-import { bulkGroupOf, failureOf, mayTryAnother, outcomeOf, termsOf } from "../put/forward.ts";
+import { failureOf, groupOf, mayTryAnother, outcomeOf, termsOf } from "../put/forward.ts";
 import type { PutPath } from "../put/put-path.ts";
 import type { Replication } from "../replica/context.ts";
 import { isConditional } from "../replica/precondition.ts";
@@ -67,7 +67,7 @@ export class Judge {
     this.#r = r;
     this.#toJudge = new Turns(r);
     this.#toCoordinator = new Turns(r);
-    this.#late = new LateOwners(r);
+    this.#late = new LateOwners(r, (node) => this.#isReachable(node));
   }
 
   /** A write below `quorum` stays in its region, and an older node would coordinate whatever it is sent. */
@@ -90,7 +90,7 @@ export class Judge {
     if (isHandedOver) return this.#decide(trip);
     return this.#travel(trip, {
       turns: this.#toJudge,
-      candidates: ({ owners }) => owners.reads.filter((owner) => isResponsive(r, owner)),
+      candidates: ({ owners }) => owners.reads.filter((owner) => this.#isReachable(owner)),
       here: () => this.#decide(trip),
       // A judge that is overloaded still takes other writes, and one with a full disk has tried the later owners.
       onRefusal: (_node, refusal) => refusal,
@@ -106,10 +106,10 @@ export class Judge {
     this.#absences.delete(reason);
   }
 
-  /** Steps aside for good. Resolves when another owner may judge, or after the usual time of a request. */
+  /** Steps aside for good. Resolves when another owner may judge, or when a peer that delays that counts as silent. */
   async leave(): Promise<void> {
     this.stepAside("stopping");
-    await within(this.#r.env.clock, REQUEST_TIMEOUT_DEFAULT_MS, this.finished());
+    await within(this.#r.env.clock, PEER_SILENT_MS, this.finished());
   }
 
   /** Resolves when the writes that this node is judging now have ended. Later ones are not awaited. */
@@ -120,6 +120,12 @@ export class Judge {
   /** A member is back, so the failures to reach it no longer count for the writes that are under way. */
   noteReturn(): void {
     this.#returns++;
+  }
+
+  /** A node that has just started takes every member for down until it has heard of it, so it must try them. */
+  #isReachable(node: NodeId): boolean {
+    if (this.#absences.has("starting")) return !this.#r.peerTimes.isSilent(node);
+    return isResponsive(this.#r, node);
   }
 
   #decide(trip: Trip): Promise<PutOutcome> {
@@ -157,7 +163,7 @@ export class Judge {
   #coordinators({ r, refusal }: Trip, route: Route): readonly NodeId[] {
     const { reads } = route.owners;
     if (!reads.includes(r.self)) return [];
-    const later = reads.filter((owner) => isBefore(reads, r.self, owner) && isResponsive(r, owner));
+    const later = reads.filter((one) => isBefore(reads, r.self, one) && this.#isReachable(one));
     if ((refusal?.() ?? null) !== null) return later;
     const isInTrouble = r.clockIsOff() || r.store.isStalled || !r.may.acknowledge(route);
     const isFit = this.#absences.size === 0 && r.may.coordinate && !isInTrouble;
@@ -235,7 +241,7 @@ async function forwardTo(
 ): Promise<PutOutcome | PeerError> {
   const { route } = plan;
   const fields = encodeForward(r.env.random.bytes(16), route.layout.version, request, false);
-  const group = request.isBulk === true ? bulkGroupOf(r, request, route) : undefined;
+  const group = groupOf(r, request, route);
   const options = { timeoutMs: request.timeoutMs, queue: "direct", group } as const;
   r.counters.forwards++;
   try {

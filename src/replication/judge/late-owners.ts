@@ -9,18 +9,19 @@ import type { NodeId } from "../../core/base/ids.ts";
 import { PEER_SILENT_MS } from "../../core/base/limits.ts";
 import { within } from "../../env/worker.ts";
 import type { Needs } from "../replica/context.ts";
-import { isResponsive } from "../routing/route.ts";
 import { CHECK_EVERY_MS } from "./turns.ts";
 
-type Deps = Needs<"channel" | "env" | "localChannel" | "membership" | "peerTimes">;
+type Deps = Needs<"channel" | "env" | "peerTimes">;
 
 export class LateOwners {
   readonly #r: Deps;
+  readonly #isReachable: (node: NodeId) => boolean;
   /** All writes that wait for a node share one probe. */
   readonly #probes = new Map<NodeId, Promise<boolean>>();
 
-  constructor(r: Deps) {
+  constructor(r: Deps, isReachable: (node: NodeId) => boolean) {
     this.#r = r;
+    this.#isReachable = isReachable;
   }
 
   /** False as soon as the node responds or refuses the connection, and at the deadline. True once it is silent. */
@@ -28,7 +29,7 @@ export class LateOwners {
     const { clock } = this.#r.env;
     const probe = this.#probes.get(node) ?? this.#probe(node);
     this.#probes.set(node, probe);
-    while (isResponsive(this.#r, node)) {
+    while (this.#isReachable(node)) {
       const leftMs = Math.ceil(deadlineMs - clock.monotonicMs());
       const hangs = await within(clock, Math.min(leftMs, CHECK_EVERY_MS), probe);
       if (hangs !== undefined || leftMs <= CHECK_EVERY_MS) return hangs ?? false;

@@ -43,12 +43,14 @@ const TRY_ANOTHER = new Set([
  * Puts share an HTTP request if they will take equally long: same options, and responsive owners in the same regions.
  * Any other put travels alone, so that it delays no other.
  */
-function groupOf(r: Deps, request: PutRequest, route: Route): string | undefined {
+export function groupOf(r: Deps, request: PutRequest, route: Route): string | undefined {
+  if (request.isBulk === true) return bulkGroupOf(r, request, route);
   const { consistency, content, sloppy } = request;
-  const isPlain = isBytes(content.value) && !isConditional(request);
-  if (!isPlain || !route.owners.all.every((owner) => isResponsive(r, owner))) return undefined;
+  if (!isBytes(content.value)) return undefined;
+  if (!route.owners.all.every((owner) => isResponsive(r, owner))) return undefined;
   const regions = route.owners.all.map((owner) => route.layout.regionOf(owner)).sort();
-  const readsFirst = content.idempotencyKey !== "" || isReadingDelete(request);
+  const readsFirst =
+    content.idempotencyKey !== "" || isReadingDelete(request) || isConditional(request);
   return JSON.stringify([consistency, sloppy, readsFirst, regions]);
 }
 
@@ -56,11 +58,7 @@ function groupOf(r: Deps, request: PutRequest, route: Route): string | undefined
  * The puts of a slice always share requests, since their batch waits for the slowest anyway. Those with an unresponsive
  * owner are kept apart, so that the others leave the window in time.
  */
-export function bulkGroupOf(
-  r: Deps,
-  { content }: PutRequest,
-  { owners }: Route,
-): string | undefined {
+function bulkGroupOf(r: Deps, { content }: PutRequest, { owners }: Route): string | undefined {
   if (!isBytes(content.value)) return undefined;
   return owners.all.every((owner) => isResponsive(r, owner)) ? "bulk" : "bulk-degraded";
 }
@@ -71,8 +69,9 @@ function groupOfAttempt(
   route: Route,
   attempt: number,
 ): string | undefined {
-  if (request.isBulk === true) return bulkGroupOf(r, request, route);
-  return attempt === 0 ? groupOf(r, request, route) : undefined;
+  if (request.isBulk === true) return groupOf(r, request, route);
+  // A conditional put without a judge may have to wait for its rivals.
+  return attempt === 0 && !isConditional(request) ? groupOf(r, request, route) : undefined;
 }
 
 /**

@@ -218,6 +218,13 @@ claim(
   },
 );
 
+claim("one rate-limit store for two windows counts nothing", async (cluster) => {
+  const store = createRateLimitStore({ client: cluster.client(), prefix: "twice:" });
+  store.init({ windowMs: 1_000 });
+  expect(() => store.init({ windowMs: 2_000 })).toThrow("two windows");
+  expect(String(await reasonOf(store.increment("k")))).toContain("two windows");
+});
+
 claim(
   "a rate limit store counts through a wrapper that has only the client's public members",
   async (cluster) => {

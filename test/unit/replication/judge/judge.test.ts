@@ -80,6 +80,24 @@ test("an owner passes a write on to the first one, which its sender takes for do
   expect([forwardsOf(sender), forwardsOf(second)]).toEqual([[second.id], [first.id]]);
 });
 
+test("a node that has just started tries the owners that it still takes for down", async () => {
+  const { first, second, race } = setUp();
+  second.coordinator.judge.stepAside("starting");
+  Object.assign(second.replication.membership, {
+    liveness: (node: string) => (node === second.id ? "up" : "down"),
+  });
+  expect(await race([second, first])).toEqual(oneWinnerOf(2));
+  expect(forwardsOf(second)).toEqual([first.id]);
+});
+
+test("conditional puts on their way to a judge share a request, whose number is limited", async () => {
+  const { third, race } = setUp();
+  await race([third, third]);
+  const [one, other] = third.sent.filter(({ kind }) => kind === "forward");
+  expect(one?.group).toBeDefined();
+  expect(other?.group).toBe(one?.group as string);
+});
+
 test("a fallback coordinates a conditional put if no owner takes it", async () => {
   const { world, owners, others, race } = setUp();
   const [sender] = others as [FakeNode];
