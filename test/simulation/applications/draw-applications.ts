@@ -28,6 +28,8 @@ export function drawApplications(seed: number): SimOptions {
   const reaps = random.chance(REAPING_SHARE);
   const hasCores = nodes > cores.length;
   const copies = events === "none" ? random.pick([3, 3, 2, 5]) : 3;
+  // With the default, all stories would spend a fault waiting for their first timeout.
+  const timeoutMs = events === "faults" ? 700 : 5_000;
   return {
     ...drawSmoke(seed),
     nodes,
@@ -35,7 +37,7 @@ export function drawApplications(seed: number): SimOptions {
     regions,
     copies: Math.min(copies, cores.length),
     cacheBytes: 1_048_576,
-    requestTimeoutMs: reaps ? REAPING_TIMEOUT_MS : 5_000,
+    requestTimeoutMs: reaps ? REAPING_TIMEOUT_MS : timeoutMs,
     safetyMs: reaps ? 4_000 : 2_000,
     reaping: reaps ? REAPING : null,
     // What a restarted node has missed must not be repaired before the applications meet it.

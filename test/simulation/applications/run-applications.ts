@@ -15,6 +15,8 @@ import { Listeners } from "./listeners.ts";
 
 const WAIT_LIMIT_MS = 120_000;
 const POLL_MS = 50;
+/** Long enough for races after the nodes have given each other up. */
+const CUT_MS = 5_000;
 /** In message lifetimes, after the grace period: four quiet ones, and a round. */
 const REAP_LIVES = 5;
 /** Stories pause the longer the shorter the links are, so that all worlds have about as many calls. */
@@ -97,16 +99,16 @@ export class ApplicationRun {
     const { scenes, recorder } = this.#workload;
     world.count(`applications beside ${events}`);
     for (const [scene, times] of scenes) world.count(scene, times);
-    for (const [error, times] of recorder.errors) {
-      world.count(`call failed beside ${events}`, times);
-      // Failed calls would pass the rules.
-      if (events !== "faults") world.violate("failed-calls", `${times} x ${error}`);
-    }
     const breaches = judgeHealthy(recorder.calls);
     if (events === "faults" && breaches.some(({ rule }) => rule === "several-winners"))
       world.count("several winners beside faults");
     for (const { rule, text } of events === "faults" ? judgeAfterFaults(recorder.calls) : breaches)
       world.violate(rule, text);
+    for (const [error, times] of recorder.errors) {
+      world.count(`call failed beside ${events}`, times);
+      // Failed calls would pass the rules.
+      if (events !== "faults") world.violate("failed-calls", `${times} x ${error}`);
+    }
   }
 
   async #restart(machine: SimMachine): Promise<void> {
@@ -120,11 +122,10 @@ export class ApplicationRun {
   /** Kills the machine, or cuts it off from all others or from one. Applications still reach it then. */
   async #strike(machine: SimMachine): Promise<void> {
     const { network } = this.#world;
-    const forMs = this.#random.pick([50, 500, 3_000, 6_000]);
     if (this.#random.chance(0.3)) {
       this.#world.count("machine killed beside applications");
       for (const node of machine.nodes) this.#listeners.kill(node);
-      await this.#pass(forMs);
+      await this.#pass(this.#random.pick([50, 500, 3_000]));
       return await this.#boot(machine);
     }
     this.#world.count("machine cut off beside applications");
@@ -137,7 +138,7 @@ export class ApplicationRun {
         network.cut(outside, inside);
       }
     }
-    await this.#pass(forMs);
+    await this.#pass(CUT_MS);
     network.heal();
     await this.#untilAllUp();
   }

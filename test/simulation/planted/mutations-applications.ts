@@ -10,6 +10,7 @@ export const APPLICATION_MUTATIONS: readonly Mutation[] = [
     file: "src/service/outcomes.ts",
     find: "record === null ? sealer.ofContext(key, SEEN_NOTHING) :",
     replace: "record === null ? null :",
+    seed: 4,
   },
   {
     name: "applications: an update without a resolver has no condition",
@@ -37,5 +38,6 @@ export const APPLICATION_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/put/delete-read.ts",
     find: "return !isConditional(request) && !isBelowQuorum(request.consistency);",
     replace: "return false;",
+    seed: 3,
   },
 ];

@@ -85,6 +85,8 @@ export class Workload {
     if (this.#below(4) === 0) return await this.#deleteThroughStore(key);
     const scenes = [this.#appends, this.#appends, this.#creates, this.#creates];
     const ofValues = [this.#swaps, this.#watchedDelete, this.#appendsBesideDeletes];
+    // The final read sees only a story's last scene, and after faults nothing else is judged.
+    if (this.#around.hasFaults && this.#below(2) === 0) return await this.#creates(key, true);
     const count = 1 + this.#below(SCENES_MAX);
     for (let played = 0; played < count && !isOver(); played++) {
       const scene = this.#pick([...scenes, ...ofValues]);
@@ -177,7 +179,7 @@ export class Workload {
   /** Leaves the key without a value, and returns how. */
   async #empty(key: string, isNew: boolean): Promise<string> {
     const { sleep, reapMs } = this.#around;
-    if (isNew && this.#below(2) === 0) return "new";
+    if (isNew && this.#below(3) > 0) return "new";
     if (isNew) await this.#fill(key);
     sure(await this.#delete(key));
     const expires = this.#below(3) === 0;
