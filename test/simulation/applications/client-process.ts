@@ -50,6 +50,8 @@ export function startApplication(
 
   const clientWorld: ClientWorld = {
     fetch: (url, init) => unlessAborted(carry(url, init), init.signal ?? undefined),
+    // As on Node, where the client sees whether a request has left.
+    sendsOnce: true,
     nowMs: () => clock.monotonicMs(),
     wallMs: () => clock.wallMs(),
     sleep: (delayMs) => sleep(clock, delayMs),
