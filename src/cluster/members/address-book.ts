@@ -25,11 +25,13 @@ export function loadAddressBook(env: Env, meta: MetaStore, members: MemberList):
 }
 
 /**
- * Omits joining nodes, which will ask again, and reports, which would be stale. On a full disk it keeps the older book
- * and does not throw.
+ * Omits reports, which would be stale, and joining nodes, which will ask again. One that the layout has admitted will
+ * not, even if its entry still says so. On a full disk it keeps the older book and does not throw.
  */
 export function saveAddressBook(env: Env, meta: MetaStore, members: MemberList): void {
-  const entries = [...members.others()].map((m) => m.entry).filter((e) => !e.wantsToJoin);
+  const entries = [...members.others()]
+    .map(({ entry }) => entry)
+    .filter(({ id, wantsToJoin }) => !wantsToJoin || members.isKept(id));
   try {
     meta.set(ADDRESS_BOOK, encode(entries.map(({ report: _, ...entry }) => encodeEntry(entry))));
   } catch (error) {

@@ -37,7 +37,7 @@ export interface MemberListHooks {
   readonly onAddress: () => void;
   /** A member has restarted. */
   readonly onNewProcess: (node: NodeId) => void;
-  /** Whether a member must be kept when the list is full. */
+  /** Whether a member is in the layout, and so must be kept when the list is full, and in the address book. */
   readonly isKept: (node: NodeId) => boolean;
 }
 
@@ -135,6 +135,11 @@ export class MemberList {
     if (entry.leaving) known.state = "down";
     if (moved || hasJoined || !isSameProcess) this.#hooks.onAddress();
     return true;
+  }
+
+  /** See MemberListHooks. */
+  isKept(node: NodeId): boolean {
+    return this.#hooks.isKept(node);
   }
 
   /** Records a sign of life, from a newer entry or a successful probe. */

@@ -41,9 +41,10 @@ export function startApplication(
     await arrived;
     const line = `${method} ${pathname}${search} at machine ${machine.index}`;
     world.trace.add(world.nowMs, line);
-    const reply = await listeners
-      .serve(machine, { head, body })
-      .finally(() => sleep(clock, backMs));
+    const served = listeners.serve(machine, { head, body });
+    await Promise.allSettled([served]);
+    await sleep(clock, backMs);
+    const reply = await served;
     world.trace.add(world.nowMs, `${reply.status} for ${line}`);
     return new Response(reply.body.byteLength === 0 ? null : reply.body, reply);
   };

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { loadAddressBook, saveAddressBook } from "../../../../src/cluster/members/address-book.ts";
 import {
   decodeEntry,
   encodeEntry,
@@ -8,6 +9,8 @@ import { MemberList, type MemberListHooks } from "../../../../src/cluster/member
 import type { MemberReport } from "../../../../src/cluster/members/member-report.ts";
 import { parseMachineId, parseNodeId } from "../../../../src/core/base/ids.ts";
 import { FailureDetector } from "../../../../src/core/layout/failure-detector.ts";
+import type { Env } from "../../../../src/env/env.ts";
+import type { MetaStore } from "../../../../src/env/meta-store.ts";
 import { entryOf } from "../../../support/member-entries.ts";
 
 const NODE = entryOf({}).id;
@@ -124,6 +127,20 @@ test("reports each restart of a member once, but not its first process", () => {
   members.merge(entryOf({ incarnation: 2, nonce: 9, counter: 2 }), 3);
   members.merge(entryOf({ counter: 3 }), 4);
   expect(started).toBe(1);
+});
+
+// A founder that restarted just after the others were admitted knew no address, and failed writes for seconds.
+test("the address book has a joining node only if the layout has admitted it", () => {
+  const env = { clock: { monotonicMs: () => 0 } } as Env;
+  const isRemembered = (isKept: boolean): boolean => {
+    const meta = new Map<string, Uint8Array>() as unknown as MetaStore;
+    const [before, after] = [listOf({ isKept: () => isKept }), listOf()];
+    before.merge(entryOf({ wantsToJoin: true }), 0);
+    saveAddressBook(env, meta, before);
+    loadAddressBook(env, meta, after);
+    return after.get(NODE) !== undefined;
+  };
+  expect([true, false].map(isRemembered)).toEqual([true, false]);
 });
 
 test("the address book is saved again when a node has joined", () => {
