@@ -60,7 +60,8 @@ describe("the command line of a program for developers", () => {
   });
 
   test("refuses a count that is not an integer or is too small", () => {
-    for (const text of ["many", "", "1.5", "-1", "1e3", "0x10", "9007199254740993"]) {
+    expect(refusal("--rounds=")).toContain("Cannot use an empty --rounds");
+    for (const text of ["many", "1.5", "-1", "1e3", "0x10", "9007199254740993"]) {
       expect(refusal(`--rounds=${text}`)).toBe(
         `cannot use --rounds ${JSON.stringify(text)}, want a whole number from 1 on`,
       );

@@ -28,7 +28,7 @@ export interface BatchForm {
 }
 
 /** Nesting limit for requests and responses. Metadata of 1,024 bytes can nest 512 deep, inside a few more levels. */
-const DEPTH_MAX = METADATA_BYTES_MAX;
+export const DEPTH_MAX = METADATA_BYTES_MAX;
 /** `elementsMax`: each of 1,000 operations has about 30 elements, plus at most one per byte of metadata. */
 const LIMITS: Omit<CutLimits, "operationsMax"> & ReadLimits = {
   elementsMax: 1 << 20,

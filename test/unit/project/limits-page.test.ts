@@ -13,6 +13,8 @@ import { CLOCK_OFFSET_ALARM_MS } from "../../../src/cluster/time/time-limits.ts"
 import * as core from "../../../src/core/base/limits.ts";
 import { PARTITION_KEY_DEPTH_MAX } from "../../../src/core/base/partition-key.ts";
 import { LISTEN_BACKLOG } from "../../../src/env/listen-backlog.ts";
+import { DEPTH_MAX } from "../../../src/http/batch/batch-codec.ts";
+import { FIELDS_BYTES_MAX } from "../../../src/http/batch/batch-cutter.ts";
 import { TTL_SECONDS_MAX } from "../../../src/http/openapi/admin-bodies.ts";
 import { TARGET_CHARS_MAX } from "../../../src/http/request/target.ts";
 import { CURSOR_LIFE_MS } from "../../../src/service/sealer.ts";
@@ -83,6 +85,8 @@ const FIGURES: Readonly<Record<string, string>> = {
   "default TTL of a namespace": count(TTL_SECONDS_MAX, "s"),
   "path and query of a request": count(TARGET_CHARS_MAX, "characters"),
   "headers of a request": bytes(constantIn(listener, "maxHeaderSize")),
+  "an operation of a batch, without its value": bytes(FIELDS_BYTES_MAX),
+  "nesting in a batch": count(DEPTH_MAX, "levels"),
   "operations in a batch": count(core.BATCH_OPS_MAX),
   "operations of all large batches in flight on a node": `${bytes(core.SLICE_WINDOW_BYTES_MAX)}, with each counted as ${bytes(core.SLICE_OPERATION_BYTES)} plus its value`,
   "keys of a transaction, or of a read of several": count(core.TRANSACTION_KEYS_MAX),

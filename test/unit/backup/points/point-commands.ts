@@ -54,6 +54,6 @@ export async function pruneTomorrow(
   };
   const run = machine(cluster, bucket);
   Object.assign(run.clock, { wallMs: () => atMs });
-  run.environment["GYRE_URL"] = "";
+  delete run.environment["GYRE_URL"];
   await succeeds(run, "prune", PLACE, "--keep", "1h", ...more);
 }
