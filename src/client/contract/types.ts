@@ -130,7 +130,9 @@ export interface GyreClient extends TransactionMethods {
   list(options: ListValuesOptions): AsyncGenerator<ListedValue, void, void>;
   /** All keys in the range, or the first `maxKeys`, fetched page by page. `timeoutMs` applies to each page. */
   list(options?: ListOptions): AsyncGenerator<ListedKey, void, void>;
-  listPage(options: ListPageOptions & { readonly values: true }): Promise<ListPage<ListedValue>>;
+  listPage(
+    options: Omit<ListValuesOptions & ListPageOptions, "maxKeys">,
+  ): Promise<ListPage<ListedValue>>;
   listPage(options?: ListPageOptions): Promise<ListPage>;
   /** How many keys `list` would yield. It reads every page, and is not a snapshot. */
   count(options?: CountOptions): Promise<number>;

@@ -14,6 +14,18 @@ export const REMOVALS: readonly Removal[] = [
     reason: "It was the size of a page, but programs took it for the length of the list",
   },
   {
+    names: /^export gyre\/client UpdateOptions\.context$/,
+    reason: "An update ignored it, and wrote with the context of its own read",
+  },
+  {
+    names: /^export gyre EmbeddedNode\.client\(0\)\.fetch\b/,
+    reason: "The client of an embedded node ignored it",
+  },
+  {
+    names: /^export gyre\/keyv Keyv[56]Store\.keys\.write\b/,
+    reason: "A protected method of an internal class",
+  },
+  {
     names: /^export gyre\/keyv Keyv[56]Store\..*\.placeholder$/,
     reason:
       "An internal option, which stored content for adapters that could not read large values",
