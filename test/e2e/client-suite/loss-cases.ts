@@ -190,8 +190,8 @@ export const LOSS_CASES: Cases = {
   "unconditional writes have no idempotency key and no extra request": async ({ key, relay }) => {
     const { gyre, exchanges } = await relay();
     await gyre.put(key, OLD, { ttl: 100 });
-    await gyre.updateJson(key, append("new"));
-    await gyre.update(key, () => NEW);
+    await gyre.updateJson(key, append("new"), { ifUnchanged: false });
+    await gyre.update(key, () => NEW, { ifUnchanged: false });
     await gyre.delete(key);
     await gyre.batch([{ op: "put", key, text: OLD }]);
     const all = await exchanges();
