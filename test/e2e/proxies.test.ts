@@ -47,9 +47,10 @@ function nginxArgs(setup: NodeSetup, example: string, main: (site: string) => st
   const site = readFileSync(join(DEPLOY, example), "utf8")
     .replace("127.0.0.1:7070", upstream)
     .replace("listen 443", `listen 127.0.0.1:${port}`)
+    .replace("/var/log/nginx/gyre.log", `${directory}/${ACCESS_LOG}`)
     .replaceAll("/etc/nginx/gyre", `${directory}/${NAME}`);
   const file = join(directory, "main.conf");
-  writeFileSync(file, `${main(site)} daemon off; pid ${directory}/pid; error_log stderr warn;`);
+  writeFileSync(file, `${main(site)} daemon off; pid ${directory}/pid; error_log stderr info;`);
   return ["-p", directory, "-e", "stderr", "-c", file];
 }
 
@@ -347,25 +348,39 @@ describe.each(PROXIES)("$name", (proxy) => {
   // A TCP proxy sees no requests.
   const seesRequests = proxy.program !== undefined && proxy.name !== "nginx for TCP";
 
-  test.skipIf(!seesRequests)("logs no token, not even with an error", async () => {
-    const token = "gyre_0123456789abcdef_secret";
-    const upstream = createServer((_, response) => response.setHeader("connection", "close").end());
+  test.skipIf(!seesRequests)("logs no key and no token, not even with an error", async () => {
+    const secret = "s3cr3t";
+    const upstream = createServer((request, response) => {
+      response.setHeader("connection", "close").setHeader("gyre-metadata", secret);
+      if (request.method !== "GET" || request.url === "/livez") response.end();
+      else response.setHeader("content-length", 100).write("cut", () => response.destroy());
+    });
     await new Promise<void>((done) => upstream.listen(0, "127.0.0.1", done));
     undo.push(() => upstream.close());
     const { port } = upstream.address() as AddressInfo;
     const { ask, log } = await startProxy(proxy, newDirectory(), `127.0.0.1:${port}`);
-    const putAll = async (key: string, status: number) => {
-      for (const name of ["authorization", "x-auth-key", "x-auth-user-service-key"]) {
-        const path = `${REST}${key}-${name}`;
-        const put = await ask(path, { method: "PUT", body: "v", headers: { [name]: token } });
+    const names = ["authorization", "x-auth-key", "x-auth-user-service-key", "referer"];
+    const headers = Object.fromEntries(names.map((name) => [name, secret]));
+    const paths = [
+      ...[`/v1/kv/web/${secret}`, `/v1/kv/web?key=${secret}`, `/v1/keys/web?prefix=${secret}`],
+      ...[`/v1/watch/web?key=${secret}`, `${REST}${secret}`, `/${secret}`, `/?prefix=${secret}`],
+    ];
+    const putAll = async (status: number) => {
+      for (const path of paths) {
+        const put = await ask(path, { method: "PUT", body: "v", headers });
         expect(put.resume().statusCode).toBe(status);
-        await until("the request in the log", () => log().includes(path) || undefined);
       }
     };
-    await putAll("served", 200);
+    await putAll(200);
+    await expect(ask(`/v1/kv/cut/${secret}`, { headers }).then(bodyOf)).rejects.toThrow();
+    // nginx refuses this one before it has read the host name.
+    (await ask(`/v1/kv/web/${secret}%00`, { method: "PUT", headers })).resume();
     await new Promise((done) => upstream.close(done));
-    await putAll("failed", 502);
-    expect(log()).not.toContain(token);
+    await putAll(502);
+    await ask(`/v1/kv/last/${secret}`, { headers }).then(bodyOf);
+    const isLast = (line: string) => /GET.*\/v1\/kv\/last.*\b502\b/.test(line);
+    await until("the last request in the log", () => log().split("\n").find(isLast));
+    expect(log()).not.toContain(secret);
   });
 
   test.skipIf(!seesRequests)(

@@ -44,6 +44,7 @@ const COMMANDS: Record<ProxyName, (home: string, pem: string, port: number) => s
     const site = example("nginx.conf", {
       "listen 443": `listen 127.0.0.1:${port}`,
       "/etc/nginx/gyre": pem,
+      "/var/log/nginx/gyre.log": `${home}/${ACCESS_LOG}`,
       "location / {": "location ~ ^/(?<relay>[0-9]+)/ {",
       "proxy_pass http://gyre;": "proxy_pass http://127.0.0.1:$relay;",
     });
