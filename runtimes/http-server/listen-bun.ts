@@ -8,7 +8,7 @@ import { respondToLong } from "./long-body-bun.ts";
 import { toNative } from "./native-response.ts";
 import { FAILED, problemResponse, UNMET } from "./refusals.ts";
 import { createResponder } from "./respond-bun.ts";
-import { type Routes, refusingRewrittenPaths } from "./rewritten-paths-bun.ts";
+import { type Routing, refusingRewrittenPaths } from "./rewritten-paths-bun.ts";
 import { deferExcess } from "./short-turns-bun.ts";
 
 /** The parts of Bun used here, declared so that this file compiles without Bun's types. */
@@ -26,8 +26,8 @@ interface BunApi {
     readonly reusePort: boolean;
     readonly idleTimeout: number;
     readonly maxRequestBodySize: number;
-    readonly fetch: (request: Request) => Promise<Response> | Response;
-    readonly routes: Routes;
+    readonly fetch: Routing["fetch"];
+    readonly routes: Routing["routes"];
     readonly error: (error: unknown) => Response;
   }): BunServer;
 }
@@ -85,7 +85,6 @@ function serve(
   fetch: (request: Request) => Promise<Response> | Response,
 ): BunServer {
   const { Bun } = globalThis as unknown as { readonly Bun: BunApi };
-  const handle = deferExcess(fetch);
   return Bun.serve({
     hostname: host,
     port,
@@ -95,8 +94,7 @@ function serve(
     idleTimeout: idleSeconds,
     // The application rejects oversized bodies. Bun would close the connection before the client read the response.
     maxRequestBodySize: Number.MAX_SAFE_INTEGER,
-    routes: refusingRewrittenPaths(handle),
-    fetch: handle,
+    ...refusingRewrittenPaths(deferExcess(fetch)),
     error: () => problemResponse(FAILED),
   });
 }

@@ -37,6 +37,12 @@ export const REWRITTEN: Refusal = {
   detail:
     "A path cannot have a backslash or a segment . or .., which URL parsers rewrite: pass such a key in ?key=",
 };
+export const UNCHECKABLE: Refusal = {
+  ...MALFORMED,
+  title: "The path may have been rewritten",
+  detail:
+    "On Bun, a path cannot have U+FFFD, invalid UTF-8, more than one // or very many segments: pass such a key in ?key=",
+};
 export const NOT_ENCRYPTED: Refusal = {
   ...MALFORMED,
   title: "The request is not encrypted",

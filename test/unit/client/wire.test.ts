@@ -28,6 +28,8 @@ describe("key paths", () => {
     ["/a", "/v1/kv/ns?key=%2Fa"],
     ["a/", "/v1/kv/ns?key=a%2F"],
     ["a//b", "/v1/kv/ns?key=a%2F%2Fb"],
+    ["a\ufffd", "/v1/kv/ns?key=a%EF%BF%BD"],
+    [`${"a/".repeat(64)}b`, `/v1/kv/ns?key=${"a%2F".repeat(64)}b`],
     ["a\\b", "/v1/kv/ns?key=a%5Cb"],
   ])("%j is reached at %s", (key, path) => {
     expect(keyPath("ns", key)).toBe(path);
