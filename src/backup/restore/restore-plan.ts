@@ -32,10 +32,18 @@ export interface Planned {
   readonly keepsSettings: boolean;
 }
 
-/** @throws CliError, which names every policy that the target cannot meet. */
+/** Why a namespace cannot be restored as asked. */
+interface Misplaced {
+  readonly source: Namespace;
+  /** The namespace of the target that would take its keys. */
+  readonly existing: Namespace | undefined;
+  readonly reason: string;
+}
+
+/** @throws CliError, which names every namespace that the target cannot place. */
 export function planRestore(manifest: Manifest, target: Catalog, flags: PlanFlags): Planned[] {
   const mapped = parseMap(flags["map-policy"], manifest, target);
-  const faults = new Map<string, string>();
+  const misplaced: Misplaced[] = [];
   const planned = chosen(manifest, flags.namespace).map((source): Planned => {
     const name = flags.into ?? source.namespace.name;
     const existing = target.namespaces.find((namespace) => namespace.name === name);
@@ -48,27 +56,50 @@ export function planRestore(manifest: Manifest, target: Catalog, flags: PlanFlag
     const given = mapped.get(source.namespace.policy);
     const policy = existing?.policy ?? given ?? unmapped(source.namespace, target);
     const placement = placementOf(policy, target);
-    const fault =
-      given === undefined
-        ? whyNotMet(
-            source.namespace,
-            placement,
-            policy === "default" && source.namespace.policy === "default",
-            target,
-          )
-        : whyNotAsMapped(placementOf(given, target), placement, name, target);
     const { prefix = "" } = flags;
     const keepsSettings = prefix !== "" && existing !== undefined;
-    if (fault !== null && !(keepsSettings && given === undefined))
-      faults.set(source.namespace.policy, `  ${source.namespace.name}: ${fault}\n`);
     const { partitionKey, transactions } = existing ?? source.namespace;
-    return { name, source, policy, placement, partitionKey, transactions, prefix, keepsSettings };
+    const one = {
+      name,
+      source,
+      policy,
+      placement,
+      partitionKey,
+      transactions,
+      prefix,
+      keepsSettings,
+    };
+    // A cluster never reuses an id, so a namespace that was created again under its name is another one.
+    const isOrigin = manifest.cluster === target.clusterId && existing?.id === source.namespace.id;
+    const reason =
+      given === undefined
+        ? whyNotAsBefore(one, isOrigin, target)
+        : whyNotAsMapped(one, given, target);
+    if (reason !== null) misplaced.push({ source: source.namespace, existing, reason });
+    return one;
   });
-  if (faults.size === 0) return planned;
-  const example = [...faults.keys()].map((policy) => `${policy}:default`).join(" ");
-  throw new CliError(
-    `This cluster cannot place the backup's namespaces as they were. Nothing was restored.\n${[...faults.values()].join("")}` +
-      `Add ${hasSharedMachines(target) ? "machines" : "nodes"}, or choose other policies, as in --map-policy ${shellWord(example)}`,
+  if (misplaced.length > 0) throw refusal(misplaced, target);
+  return planned;
+}
+
+function refusal(misplaced: readonly Misplaced[], target: Catalog): CliError {
+  const example = new Map<string, string>();
+  for (const { source, existing } of misplaced) {
+    // A namespace that exists cannot change its policy, so no other mapping would be accepted.
+    if (existing !== undefined && existing.policy !== "default")
+      example.set(source.policy, placementText(existing.placement));
+    else if (!example.has(source.policy)) example.set(source.policy, "default");
+  }
+  const remedy = misplaced.some(
+    ({ source, existing }) => existing && whyChanged(source.placement, existing.placement),
+  )
+    ? "Restore --into a new namespace"
+    : `Add ${hasSharedMachines(target) ? "machines" : "nodes"}`;
+  const lines = misplaced.map(({ source, reason }) => `  ${source.name}: ${reason}\n`);
+  const pairs = [...example].map((pair) => pair.join(":"));
+  return new CliError(
+    `This cluster cannot place the backup's namespaces as they were. Nothing was restored.\n${lines.join("")}` +
+      `${remedy}, or choose other policies, as in --map-policy ${shellWord(pairs.join(" "))}`,
   );
 }
 
@@ -95,7 +126,9 @@ function parseMap(
         `Cannot use --map-policy ${JSON.stringify(pair)}, want OLD:NEW once for each of the backup's policies that should change: ${[...known].join(" ")}`,
       );
     }
-    mapped.set(from, Object.hasOwn(target.policies, to) ? to : parsePlacement("--map-policy", to));
+    // A policy named eu=2 may have other regions by now, so regions always mean what they say.
+    const isName = Object.hasOwn(target.policies, to) && /^(?:n=\d+|[^=]+)$/.test(to);
+    mapped.set(from, isName ? to : parsePlacement("--map-policy", to));
   }
   return mapped;
 }
@@ -111,31 +144,45 @@ function placementOf(policy: string | Placement, target: Catalog): Placement {
   return typeof policy === "string" ? (target.policies[policy] as Placement) : policy;
 }
 
-/** A cluster may have fewer machines than its own default asks for: it is configured that way. */
-function whyNotMet(
-  source: Namespace,
-  placement: Placement,
-  isDefault: boolean,
+/** `isOrigin`: the keys return to the very namespace that they were backed up from. */
+function whyNotAsBefore(
+  { source: { namespace }, policy, placement, keepsSettings }: Planned,
+  isOrigin: boolean,
   target: Catalog,
 ): string | null {
-  const was = source.placement;
-  const isAsSafe = "n" in was && "n" in placement && placement.n >= was.n;
-  if (!isAsSafe && placementText(placement) !== placementText(was)) {
-    return `it had ${placementText(was)}, and would have ${placementText(placement)} here`;
-  }
+  const was = namespace.placement;
+  // If the operator has changed its placement since, these keys would have moved with the others.
+  if (keepsSettings && isOrigin) return null;
+  const change = whyChanged(was, placement);
+  // A namespace that is in use makes do with the machines that it has.
+  if (change !== null || keepsSettings) return change;
   if (!("n" in was)) return whyNotInRegions(was, target, (copies) => copies);
+  // A cluster may have fewer machines than its own default asks for: it is configured that way.
+  const isDefault = policy === "default" && namespace.policy === "default";
   if (isDefault || target.machineRegions.length >= was.n) return null;
   return `it had ${counted(was.n, "copy", "copies")}, and this cluster has ${machinesText(target.machineRegions.length, target)}`;
 }
 
+/** More copies are no change, unless regions were chosen. */
+function whyChanged(was: Placement, placement: Placement): string | null {
+  const isAsSafe = "n" in was && "n" in placement && placement.n >= was.n;
+  if (isAsSafe || placementText(placement) === placementText(was)) return null;
+  return `it had ${placementText(was)}, and would have ${placementText(placement)} here`;
+}
+
+/** A namespace that exists keeps its policy, so the mapping must agree with that. */
 function whyNotAsMapped(
-  wanted: Placement,
-  placement: Placement,
-  name: string,
+  { name, policy, placement }: Planned,
+  given: string | Placement,
   target: Catalog,
 ): string | null {
+  const wanted = placementOf(given, target);
   if (placementText(wanted) !== placementText(placement)) {
     return `the namespace ${name} exists here with ${placementText(placement)}, not ${placementText(wanted)}`;
+  }
+  // Two policies with the same placement part ways when one of them is changed.
+  if (typeof given === "string" && given !== policy && given !== placementText(placement)) {
+    return `the namespace ${name} exists here with the policy ${policy}, not ${given}`;
   }
   return whyNotInRegions(wanted, target, () => 1);
 }
