@@ -94,6 +94,11 @@ async function shell(script: string, wantedCode = 0): Promise<string> {
   return output;
 }
 
+/** Begins a script whose imports accept these losses. */
+function allowing(losses: string): string {
+  return `gyre() { command gyre "$@" --allow-loss ${losses}; }\n`;
+}
+
 async function expectStored(expected: Readonly<Record<string, Stored>>): Promise<void> {
   expect(await differences(url, namespace, Object.entries(expected))).toEqual([]);
 }
@@ -137,7 +142,7 @@ test("the guide for Workers KV, and then Gyre's own API as the source", async ()
 test("the guide for unstorage", async () => {
   const output = await shell(`mkdir -p .data/kv/users
     (cd .data/kv; printf '\\0\\377' > users/7; printf '{}' > 'users/7$'; : > é; ln -s .. link; mkfifo pipe)
-    ${stepsOf("An unstorage folder")}`);
+    ${allowing("links")}${stepsOf("An unstorage folder")}`);
   expect(output).toContain("skipped 2 (symbolic link or special file)");
   await expectStored({
     "users:7": { value: new Uint8Array([0, 0xff]) },
@@ -168,7 +173,8 @@ test("the guide for Deno KV stores every type, and leaves the file and its folde
   await close();
   const state = () => [readdirSync(cwd).sort(), readFileSync(path, "hex")];
   const before = state();
-  const output = await shell(stepsOf("deno-kv.md"));
+  expect(await shell(stepsOf("deno-kv.md"), 1)).toContain("--allow-loss queue,conversions");
+  const output = await shell(allowing("queue,conversions") + stepsOf("deno-kv.md"));
   expect(state()).toEqual(before);
   expect(output).toContain('converted 1 (Date to ISO 8601 string): "map"');
   expect(output).toContain("1 message");
@@ -194,6 +200,13 @@ test("a database that Deno has open is read with its log, and a value without a 
   await expectStored({ b: { value: "1" } });
 });
 
+test("the database of wrangler's local KV is refused by name", async () => {
+  const database = (await systemDriver()).open(join(cwd, "kv.sqlite"), { readOnly: false });
+  database.exec("CREATE TABLE _mf_entries (key TEXT PRIMARY KEY, blob_id TEXT)");
+  database.close();
+  expect(await shell("gyre import kv.sqlite", 1)).toContain("wrangler's local state");
+});
+
 describe.skipIf(!HAS_REDIS)("Redis", () => {
   test("the guide stores binary values and exact expiries, and names what it leaves out", async () => {
     const redis = await startRedis(cwd);
@@ -204,7 +217,7 @@ describe.skipIf(!HAS_REDIS)("Redis", () => {
     await redis.client.acl("SETUSER", "default", "-@all", "+@read", "+@connection", "+info");
     const output = await shell(`echo '${REDIS_PASSWORD}' > redis-password
       export DEBUG='*'
-      ${stepsOf("redis.md").replaceAll(/redis:\/\/[^/\s]+/g, redis.url)}`);
+      ${allowing("types,databases")}${stepsOf("redis.md").replaceAll(/redis:\/\/[^/\s]+/g, redis.url)}`);
     for (const part of ['1 (type hash): "h"', '1 (type list): "l"', "database 3"])
       expect(output).toContain(part);
     expect(output).not.toContain(REDIS_PASSWORD);

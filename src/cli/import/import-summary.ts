@@ -29,6 +29,7 @@ export async function summarize(
       skipped: Object.fromEntries(notes.skipped),
       converted: Object.fromEntries(notes.converted),
       warnings: [...notes.warnings],
+      losses: [...notes.losses],
     });
   }
   for (const line of linesOf(notes)) await platform.stderr.write(`${terminalName(line)}\n`);

@@ -1,4 +1,4 @@
-/** `--allow-partial-prefix`, for the commands that change the keys of a `--prefix`. */
+/** `--allow-partial-prefix`, for the commands that change or export the keys of a `--prefix`. */
 import { isPartialPrefix } from "../../core/base/partial-prefix.ts";
 import { shellWord } from "../../core/text/shell-word.ts";
 import { usageError } from "../../program/platform/errors.ts";

@@ -17,9 +17,17 @@ import { startProgress } from "../../program/text/progress.ts";
 import type { BulkFormat } from "../formats/bulk-item.ts";
 import { closing, formatItem, opening } from "../formats/bulk-write.ts";
 import { openOutput, openStdout } from "./export-output.ts";
-import { type ItemFormat, runExport } from "./export-run.ts";
+import {
+  type ExportOptions,
+  type ExportPosition,
+  type ItemFormat,
+  runExport,
+} from "./export-run.ts";
 import { nameWarning, transactionWarning } from "./export-warnings.ts";
 import { WranglerFormat } from "./export-wrangler.ts";
+
+/** The summary counts the rest. */
+const SIBLINGS_SHOWN_MAX = 20;
 
 interface ExportFlags extends BulkFlags {
   readonly file: string | undefined;
@@ -35,6 +43,7 @@ interface ExportSummary {
   readonly items: number;
   /** The keys that the format does not accept. */
   readonly leftOut: number;
+  readonly losses: ExportPosition["losses"];
   readonly bytes: number;
   readonly sha256: string;
   readonly seconds: number;
@@ -88,8 +97,7 @@ export async function exportKeys(platform: Platform, flags: ExportFlags): Promis
       retryBudgetMs,
       write: output.write,
       onPage: output.remember,
-      onLeftOut: (key, reason) =>
-        platform.stderr.write(`left out ${terminalName(JSON.stringify(key))}: ${reason}\n`),
+      ...omissionReports(platform),
       onProgress: (items) => progress.update(items, counted(items, "key")),
       isStopped: () => stop.asked,
     });
@@ -103,10 +111,10 @@ export async function exportKeys(platform: Platform, flags: ExportFlags): Promis
   if (!end.complete)
     throw new CliError(`Stopped after ${counted(end.items, "key")}${output.resumeHint}`);
   await output.finish();
-  const { items, leftOut } = end;
+  const { items, leftOut, losses } = end;
   const { bytes, sum: sha256 } = output.written();
   const seconds = (platform.clock.monotonicMs() - startedMs) / 1000;
-  const summary = { format, items, leftOut, bytes, sha256, seconds };
+  const summary = { format, items, leftOut, losses, bytes, sha256, seconds };
   const warnings = [
     itemFormat.warning(bytes),
     isStdout ? null : nameWarning(file, format),
@@ -115,7 +123,19 @@ export async function exportKeys(platform: Platform, flags: ExportFlags): Promis
   return { summary, warnings: warnings.filter((warning) => warning !== null) };
 }
 
-/** Lossless, so it never omits a key. */
+function omissionReports({ stderr }: Platform): Pick<ExportOptions, "onLeftOut" | "onSiblings"> {
+  const quoted = (key: string): string => terminalName(JSON.stringify(key));
+  let shown = 0;
+  return {
+    onLeftOut: (key, reason) => stderr.write(`left out ${quoted(key)}: ${reason}\n`),
+    onSiblings: async (key, count) => {
+      if (++shown > SIBLINGS_SHOWN_MAX) return;
+      await stderr.write(`left out ${counted(count, "concurrent value")} of ${quoted(key)}\n`);
+    },
+  };
+}
+
+/** Has a form for every value, so it never omits a key. */
 const NDJSON: ItemFormat = {
   textOf: (key, value, index) => formatItem("ndjson", key, value, index === 0),
   warning: () => null,

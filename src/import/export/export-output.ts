@@ -8,10 +8,13 @@ import { type BulkTarget, differenceOf } from "../../program/remote/bulk-target.
 import { beginsAsWritten, readState, SummedWriter } from "../../program/remote/resume.ts";
 import { isoTime } from "../../program/text/output.ts";
 import type { BulkFormat } from "../formats/bulk-item.ts";
-import type { ExportPosition } from "./export-run.ts";
+import { EXPORT_LOSSES, type ExportPosition } from "./export-run.ts";
 
 /** After a longer pause, the next run is likely a scheduled one that expects current data. */
 const PAUSE_MAX_MS = 3_600_000;
+
+/** The output holds the values, and its state a key. */
+const PRIVATE = { secret: true } as const;
 
 /** `FILE.gyre-export`. */
 const STATE = z.strictObject({
@@ -30,6 +33,8 @@ const STATE = z.strictObject({
   items: z.int(),
   /** Omitted if zero, as in the files of earlier versions. */
   leftOut: z.int().optional(),
+  /** Omitted if there are none, likewise. */
+  losses: z.partialRecord(z.enum(EXPORT_LOSSES), z.int()).optional(),
   /** Valid length of the output. Resuming truncates the rest. */
   bytes: z.int(),
   /** SHA-256 of these bytes; earlier versions wrote none. */
@@ -65,7 +70,7 @@ export interface ExportOutput {
 export function openStdout(platform: Platform): ExportOutput {
   const nothing = (): Promise<void> => Promise.resolve();
   const stdout = { write: platform.stdout.write, sync: nothing, close: nothing };
-  const start = { lastKey: undefined, items: 0, leftOut: 0 };
+  const start = { lastKey: undefined, items: 0, leftOut: 0, losses: {} };
   return createOutput(start, new SummedWriter(stdout, 0, platform.sha256()));
 }
 
@@ -94,15 +99,25 @@ export async function openOutput(
   if (found !== undefined) refuseOther(statePath, found, identity);
   const { state, sum } = await takeOver(platform, file, found, resumesAnyAge);
   const bytes = state?.bytes ?? 0;
-  const writer = new SummedWriter(await platform.files.openWrite(file, bytes), bytes, sum);
-  const start = { lastKey: state?.lastKey, items: state?.items ?? 0, leftOut: state?.leftOut ?? 0 };
+  const writer = new SummedWriter(await platform.files.openWrite(file, bytes, PRIVATE), bytes, sum);
+  const start = {
+    lastKey: state?.lastKey,
+    items: state?.items ?? 0,
+    leftOut: state?.leftOut ?? 0,
+    losses: state?.losses ?? {},
+  };
   return {
     ...createOutput(start, writer),
     resumeHint: "; run the same command to resume",
-    remember: async ({ lastKey, items, leftOut }) => {
+    remember: async ({ lastKey, items, leftOut, losses }) => {
       // The state vouches only for durable bytes. After a failed fsync, lost ones would still match the checksum.
       await writer.sync();
-      const position = { lastKey, items, ...(leftOut === 0 ? {} : { leftOut }) };
+      const position = {
+        lastKey,
+        items,
+        ...(leftOut === 0 ? {} : { leftOut }),
+        ...(Object.keys(losses).length === 0 ? {} : { losses }),
+      };
       const next: State = {
         gyre: "export state",
         version: 3,
@@ -111,7 +126,7 @@ export async function openOutput(
         ...writer.written(),
         savedAtMs: Math.floor(platform.clock.wallMs()),
       };
-      await platform.files.writeText(statePath, `${JSON.stringify(next)}\n`);
+      await platform.files.writeText(statePath, `${JSON.stringify(next)}\n`, PRIVATE);
     },
     finish: () => platform.files.remove(statePath),
   };

@@ -1,12 +1,14 @@
 /** Parses the fields of an import item, and describes invalid values for error messages. */
 import { base64Decode } from "../../core/base/bytes.ts";
 import { numberOf } from "../../core/encoding/json-numbers.ts";
+import { zonedTimeMs } from "../../program/text/expiry.ts";
 
 /** The last second of the year 9999, the server's limit. A time given in milliseconds by mistake exceeds it. */
 const SECONDS_MAX = 253_402_300_799;
 const SHOWN_CHARS_MAX = 40;
 
-export const MAP_HINT = "For an object of keys and values, add --format json-map";
+export const MAP_HINT =
+  "If each member of the object is a key with its value, add --format json-map. Convert any other JSON to items first";
 
 /** Describes a value for a message of the form "want X, not Y". */
 export function kindOf(value: unknown): string {
@@ -34,6 +36,12 @@ export function secondsOf(name: string, value: unknown): number | null {
     );
   }
   return seconds;
+}
+
+/** Like `secondsOf`, but also accepts a time with its zone. @throws TypeError */
+export function unixSecondsOf(name: string, value: unknown): number | null {
+  const ms = typeof value === "string" ? zonedTimeMs(value) : null;
+  return secondsOf(name, ms === null ? value : ms / 1000);
 }
 
 /**

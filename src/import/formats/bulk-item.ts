@@ -7,7 +7,14 @@ import { counted } from "../../core/base/counted.ts";
 import { checkContentType, checkKeyText, checkMetadataText } from "../../core/base/key-rules.ts";
 import { METADATA_BYTES_MAX, VALUE_BYTES_MAX } from "../../core/base/limits.ts";
 import { parseJson } from "../../core/encoding/json-numbers.ts";
-import { decodeBase64, isDeeper, kindOf, MAP_HINT, secondsOf } from "./bulk-fields.ts";
+import {
+  decodeBase64,
+  isDeeper,
+  kindOf,
+  MAP_HINT,
+  secondsOf,
+  unixSecondsOf,
+} from "./bulk-fields.ts";
 
 /**
  * `ndjson`: one object per line, `{"key", "value" | "value_b64", "expiration"?, "metadata"?, "content_type"?}`.
@@ -206,7 +213,7 @@ export function checkValueLength(bytes: number): string | null {
 /** Absent or null means no expiry. If both fields are set the TTL wins, as with Cloudflare. */
 function expiryIn(fields: Fields): { expires?: number; ttl?: number } {
   const ttl = secondsOf("expiration_ttl", fields["expiration_ttl"]);
-  const expires = secondsOf("expiration", fields["expiration"]);
+  const expires = unixSecondsOf("expiration", fields["expiration"]);
   if (ttl !== null) return { ttl };
   return expires === null ? {} : { expires };
 }

@@ -2,17 +2,17 @@
 import { MAP_HINT } from "./bulk-fields.ts";
 import { ITEM_FIELDS } from "./bulk-item.ts";
 import { BulkSyntaxError, ENCODING_HINT } from "./bulk-source.ts";
+import { HEAD_CHARS_MAX, refuseForeignDump } from "./foreign-dumps.ts";
 
 /** `lines`: one item per line. `array`: one JSON array. `objects`: consecutive multi-line objects. */
 export type BulkLayout = "lines" | "array" | "objects";
 
-/** If this much text is still ambiguous, the first line decides. */
-const HEAD_CHARS_MAX = 64 * 1024;
 const WANT =
   'want JSON: one {"key":"a","value":"1"} per line, or an array of them as wrangler uses';
 
 /** Returns null if more text is needed. @throws BulkSyntaxError if no layout fits: one error, not one per line. */
 export function layoutOf(head: string, isAll: boolean): BulkLayout | null {
+  // If this much text is still ambiguous, the first line decides.
   const isEnough = isAll || head.length >= HEAD_CHARS_MAX;
   const text = head.trimStart();
   if (text === "") return isEnough ? "lines" : null;
@@ -32,13 +32,15 @@ export function layoutOf(head: string, isAll: boolean): BulkLayout | null {
 /** Pretty-printed JSON has a line per field; NDJSON never has a brace alone on a line. */
 function layoutOfObject(text: string, isEnough: boolean): BulkLayout | null {
   if (!isEnough && !/^.+(?:\n|\r.)/s.test(text)) return null;
+  refuseForeignDump(text);
   // JSON strings cannot contain a raw carriage return, so here it is the line terminator.
   if (/^.+\r[^\n]/.test(text)) return "objects";
   if (/^\{\s*$/.test(text)) return isEnough ? "lines" : null;
   if (!/^\{[ \t]*\r?\n\s*"/.test(text)) return "lines";
   const name = /^\{\s*"((?:[^"\\]|\\.)*)"/.exec(text)?.[1];
-  if (name === undefined && !isEnough) return null;
   if (name !== undefined && ITEM_FIELDS.includes(name)) return "objects";
+  // More text may show whose dump it is.
+  if (!isEnough) return null;
   throw new BulkSyntaxError(
     `Cannot read the file: it is one JSON object, such as a map of keys to values; ${WANT}. ${MAP_HINT}`,
   );

@@ -19,12 +19,14 @@ import { connect, namespaceOf, parseCount } from "../../program/remote/connectio
 import { guardAndPace, type PacedGuard } from "../../program/remote/target-guard.ts";
 import { type Progress, startProgress } from "../../program/text/progress.ts";
 import type { ItemFault } from "../formats/bulk-item.ts";
+import type { ImportLoss } from "../sources/source-notes.ts";
 import { checkImported, KeySample } from "./import-check.ts";
 import { type ImportJournal, NO_JOURNAL } from "./import-journal.ts";
 import { createFaultReport, type ImportSummary, note } from "./import-report.ts";
 import { type FaultCause, type ImportCounts, type ImportOptions, runImport } from "./import-run.ts";
 import type { Input } from "./input.ts";
 import { type InputFlags, openInput } from "./input-open.ts";
+import { notingRepeats } from "./seen-keys.ts";
 
 interface ImportFlags extends InputFlags, BulkFlags {
   readonly "dry-run": boolean | undefined;
@@ -53,7 +55,11 @@ async function readSettings(platform: Platform, flags: ImportFlags): Promise<Set
   };
 }
 
-export async function importKeys(platform: Platform, flags: ImportFlags): Promise<ImportSummary> {
+export async function importKeys(
+  platform: Platform,
+  flags: ImportFlags,
+  allowed: ReadonlySet<ImportLoss>,
+): Promise<ImportSummary> {
   const startedMs = platform.clock.monotonicMs();
   const settings = await readSettings(platform, flags);
   const { isDryRun, retryBudgetMs } = settings;
@@ -61,7 +67,10 @@ export async function importKeys(platform: Platform, flags: ImportFlags): Promis
   // Until the items are read, a signal ends the process at once.
   let stop: ReturnType<typeof watchForStop> | undefined;
   const isStopped = () => stop?.asked === true;
-  const input = await openInput(platform, flags, { retryBudgetMs, isStopped });
+  const opened = await openInput(platform, flags, { retryBudgetMs, isStopped });
+  // A store has each key once. The search takes memory, so it is left out if nobody asks for its result.
+  const input =
+    opened.isStore || allowed.has("repeated-keys") ? opened : notingRepeats(platform, opened);
   const journalPath = isDryRun ? null : (flags.resume ?? input.journalPath);
   const faults = createFaultReport(platform);
   const progress = startProgress(platform, "import", input.total, flags.quiet === true);

@@ -5,6 +5,7 @@ import type { Platform } from "../../program/platform/platform.ts";
 import { type ParsedItem, parseItem } from "../formats/bulk-item.ts";
 import { readItems } from "../formats/bulk-read.ts";
 import { BulkSyntaxError, readUtf8 } from "../formats/bulk-source.ts";
+import { refuseForeignDump } from "../formats/foreign-dumps.ts";
 import type { CsvOptions } from "../sources/csv.ts";
 import { readJsonMap } from "../sources/json-map.ts";
 import { SourceNotes } from "../sources/source-notes.ts";
@@ -51,7 +52,11 @@ export async function openFileInput(
     }
   }
   async function split() {
-    if (found.format === "json-map") return readJsonMap(found.chunks);
+    if (found.format === "json-map") {
+      const start = await peekContent(found.chunks);
+      refuseForeignDump(start.head);
+      return readJsonMap(start.chunks);
+    }
     if (found.format === "csv") {
       read.format = "csv";
       return (await import("../sources/csv.ts")).readCsv(found.chunks, csv, notes);

@@ -6,6 +6,7 @@ import { terminalName } from "../../program/text/output.ts";
 import { parseItem } from "../formats/bulk-item.ts";
 import { readItems } from "../formats/bulk-read.ts";
 import { readUtf8 } from "../formats/bulk-source.ts";
+import { foreignStoreIn } from "../sources/foreign-folders.ts";
 import type { StoreSource } from "../sources/source.ts";
 import { findFiles, openUnstorage } from "../sources/unstorage.ts";
 
@@ -39,6 +40,9 @@ export async function openFolder(
     );
   const files = await findFiles(platform, realPath);
   const paths = files.filter(({ kind }) => kind === "file").map(({ path }) => path);
+  const foreign = isNamed ? null : foreignStoreIn(realPath, paths);
+  if (foreign !== null)
+    throw new CliError(`Cannot read ${folder}: ${terminalName(foreign)}.\n${AS_KEYS}`);
   const part = isNamed ? undefined : await findExport(platform, realPath, paths);
   if (part !== undefined) {
     const example = `gyre import ${shellWord(`${folder.replace(/\/+$/, "")}/${part}`)}`;

@@ -52,7 +52,8 @@ export async function* readCsv(
   const { keyColumn = "key" } = options;
   const rows = readRows(stream, {
     isKeyColumn: (cell) => folded(decoded(cell) ?? "") === folded(keyColumn),
-    onTitle: (line) => notes.warnings.add(`line ${line} is above the header, and is left out`),
+    onTitle: (line) =>
+      notes.leaveOut(`line ${line} is above the header, and is left out`, "titles"),
   });
   const { value: first } = await rows.next();
   if (first === undefined) {
@@ -76,7 +77,7 @@ export async function* readCsv(
     const key = decoded(cells[keyAt] ?? "") ?? null;
     // Each part of a concatenated file may have its own byte order mark.
     if (headerTexts.includes(text.replace("\xef\xbb\xbf", ""))) {
-      notes.skip("repeats the header", `line ${line}`);
+      notes.skip("repeats the header", `line ${line}`, null);
       continue;
     }
     const raw = { text: bytesFromByteString(meaning + text), line, index: index++, isLine: true };

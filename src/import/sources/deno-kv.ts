@@ -8,6 +8,7 @@ import type { Platform } from "../../program/platform/platform.ts";
 import type { SqliteSnapshot } from "../../program/platform/source-access.ts";
 import { viewOf } from "./byte-cursor.ts";
 import { decodeDenoKey } from "./deno-key.ts";
+import { WRANGLER_STATE } from "./foreign-folders.ts";
 import type { ReadContext, SourceEntry, StoreSource } from "./source.ts";
 import { v8ToJson } from "./v8-json.ts";
 
@@ -22,6 +23,8 @@ export async function openDenoKv(platform: Platform, path: string): Promise<Stor
   try {
     snapshot = await platform.sources.openSqlite(path);
     const { database, close } = snapshot;
+    if (database.prepare("SELECT 1 AS n FROM sqlite_master WHERE name = '_mf_entries'").get())
+      throw new CliError(`Cannot read ${path}: it is part of ${WRANGLER_STATE}`);
     const countOf = (table: string) =>
       Number(database.prepare(`SELECT count(*) AS n FROM ${table}`).get()?.["n"]);
     // Some drivers bind an empty blob as null.
@@ -33,7 +36,10 @@ export async function openDenoKv(platform: Platform, path: string): Promise<Stor
     const keyCount = countOf("kv");
     async function* entries(context: ReadContext): AsyncGenerator<SourceEntry, void, void> {
       if (queued > 0)
-        context.notes.warnings.add(`the queue is left out: it has ${counted(queued, "message")}`);
+        context.notes.leaveOut(
+          `the queue is left out: it has ${counted(queued, "message")}`,
+          "queue",
+        );
       let left = keyCount;
       try {
         for (
@@ -73,13 +79,14 @@ function entryOf(
     if (!(k instanceof Uint8Array && v instanceof Uint8Array))
       throw new TypeError("damaged: its key or value is not a blob");
     key = decodeDenoKey(k);
-    if (context.skips(key)) return null;
     const { conversions = [], ...value } = decodeValue(v, Number(encoding));
-    for (const conversion of conversions) context.notes.convert(conversion, key);
+    for (const conversion of conversions) context.notes.convert(conversion, key, "conversions");
+    // Only now, so that a resumed import reports the losses of the whole copy.
+    if (context.skips(key)) return null;
     if (/(?:^|\/)~/.test(key))
-      context.notes.convert("key part that is not a string to ~ notation", key);
+      context.notes.convert("key part that is not a string to ~ notation", key, null);
     if (key.includes("%"))
-      context.notes.convert("/, % or ~ in a key part to percent-encoding", key);
+      context.notes.convert("/, % or ~ in a key part to percent-encoding", key, null);
     return { key, ...value, expiresMs: Number(expires) < 0 ? undefined : Number(expires) };
   } catch (error) {
     if (!(error instanceof TypeError)) throw error;

@@ -15,6 +15,7 @@ import {
   type StoreSource,
   VANISHED,
 } from "./source.ts";
+import type { ImportLoss } from "./source-notes.ts";
 
 const SCAN_KEYS = "500";
 /** Values requested at once, which both sides must buffer. The last one may exceed it. */
@@ -22,10 +23,12 @@ const PIPELINE_BYTES = 8 * 1024 * 1024;
 const NO_EXPIRY = -1;
 const NO_KEY = -2;
 const REPLICATION: RedisCommand = ["INFO", "replication"];
+const UNCHECKED_REPLICA =
+  "a replica that may be cut off from its primary: checking that needs the INFO command";
 
 export interface RedisOptions extends LiveOptions {
   readonly clientCertificate: ClientCertificate | undefined;
-  /** A replica that is cut off from its primary is read with a warning. */
+  /** A replica that may be cut off from its primary is read with a warning. */
   readonly allowsStale: boolean;
 }
 
@@ -60,12 +63,15 @@ export async function openRedis(
     session.close();
     throw session.refusal(probe);
   }
-  const stale = staleness(textOf(replication));
+  const about = [hello].flat().map(textOf);
+  const isUnchecked = about.includes("replica") && textOf(replication) === "";
+  const stale = isUnchecked ? UNCHECKED_REPLICA : staleness(textOf(replication));
   if (stale !== null && !options.allowsStale) {
     session.close();
     throw staleError(address.name, stale);
   }
-  const warnings = warningsOf(address.database, { keyspace, cluster, hello, replication });
+  const isCluster = textOf(cluster).includes("cluster_enabled:1") || about.includes("cluster");
+  const leftOut = partsLeftOut(address.database, keyspace, isCluster);
   // A node of a cluster redirects only commands that it knows.
   const isMoved = expiry instanceof Error && expiry.message.startsWith("MOVED");
   const expiryCommand = typeof expiry === "number" || isMoved ? "PEXPIRETIME" : "PTTL";
@@ -73,7 +79,8 @@ export async function openRedis(
     name: address.name,
     keyCount: typeof size === "number" ? size : null,
     async *entries(context) {
-      for (const warning of warnings) context.notes.warnings.add(warning);
+      for (const [warning, loss] of leftOut) context.notes.leaveOut(warning, loss);
+      if (isUnchecked) context.notes.warnings.add(`the source is ${UNCHECKED_REPLICA}`);
       let hasWarned = false;
       const checkLink = (reply: unknown): void => {
         const state = staleness(textOf(reply));
@@ -102,24 +109,29 @@ function staleError(name: string, state: string): CliError {
   );
 }
 
-function warningsOf(
+/** The keys that a scan of this database on this server does not reach. */
+function partsLeftOut(
   imported: number,
-  replies: Readonly<Record<"keyspace" | "cluster" | "hello" | "replication", unknown>>,
-): string[] {
-  const hello = [replies.hello].flat().map(textOf);
-  const warnings = [...textOf(replies.keyspace).matchAll(/^db(\d+):keys=(\d+)/gm)]
+  keyspace: unknown,
+  isCluster: boolean,
+): (readonly [warning: string, loss: ImportLoss])[] {
+  const parts = [...textOf(keyspace).matchAll(/^db(\d+):keys=(\d+)/gm)]
     .filter(([, database]) => Number(database) !== imported)
-    .map(
-      ([, database, keys]) =>
-        `database ${database} is left out: it has ${counted(Number(keys), "key")}`,
-    );
-  if (textOf(replies.cluster).includes("cluster_enabled:1") || hello.includes("cluster"))
-    warnings.push("this node has only a part of its cluster's keys: import from every primary");
-  if (hello.includes("replica") && textOf(replies.replication) === "")
-    warnings.push(
-      "the source is a replica, and may be cut off from its primary: checking that needs the INFO command",
-    );
-  return warnings;
+    .map(([, database, keys]): [string, ImportLoss] => [
+      `database ${database} is left out: it has ${counted(Number(keys), "key")}`,
+      "databases",
+    ]);
+  if (isCluster) {
+    parts.push([
+      "this node has only a part of its cluster's keys: import from every primary",
+      "other-nodes",
+    ]);
+  } else if (keyspace instanceof Error)
+    parts.push([
+      "other databases may be left out: finding them needs the INFO command",
+      "databases",
+    ]);
+  return parts;
 }
 
 async function* readPage(
@@ -135,7 +147,8 @@ async function* readPage(
     const key = text ?? `0x${bytesToHex(name)}`;
     const type = textOf(types[at]);
     if (type === "") yield faultOf(scan, key, types[at]);
-    else if (type !== "string") scan.notes.skip(type === "none" ? VANISHED : `type ${type}`, key);
+    else if (type === "none") scan.notes.skip(VANISHED, key, null);
+    else if (type !== "string") scan.notes.skip(`type ${type}`, key, "types");
     else if (text === undefined)
       yield { key, fault: "the key is not UTF-8 (shown in hex): rename it" };
     else strings.push(key);
@@ -174,7 +187,7 @@ async function* readValues(
   const baseMs = scan.expiryCommand === "PTTL" ? scan.clock.wallMs() : 0;
   for (const [at, key] of keys.entries()) {
     const [value, expiry] = replies.slice(2 * at, 2 * at + 2);
-    if (value === null || expiry === NO_KEY) scan.notes.skip(VANISHED, key);
+    if (value === null || expiry === NO_KEY) scan.notes.skip(VANISHED, key, null);
     else if (!(value instanceof Uint8Array)) yield faultOf(scan, key, value);
     else if (typeof expiry !== "number") yield faultOf(scan, key, expiry);
     else yield { key, value, expiresMs: expiry === NO_EXPIRY ? undefined : baseMs + expiry };

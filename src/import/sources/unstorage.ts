@@ -36,7 +36,7 @@ export function openUnstorage(
       for (const { path, kind } of files) {
         const key = path.replaceAll("/", ":");
         // A link may lead out of the folder, and reading a pipe may never end.
-        if (kind !== "file") notes.skip("symbolic link or special file", key);
+        if (kind !== "file") notes.skip("symbolic link or special file", key, "links");
         // The files `a:b` and `a/b` would overwrite each other.
         else if (/[:?\\]/.test(path))
           yield {

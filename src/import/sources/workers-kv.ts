@@ -152,12 +152,12 @@ async function* readMissing(
   const found = new Set<string>();
   for await (const entry of readTexts(api, keys)) {
     found.add(entry.key);
-    notes.convert(READ_AS_TEXT, entry.key);
+    notes.convert(READ_AS_TEXT, entry.key, "conversions");
     yield entry;
   }
   for (const { name: key } of keys.filter(({ name }) => !found.has(name))) {
     if (await isListed(api, key, nowMs)) yield { key, fault: STILL_LISTED };
-    else notes.skip(VANISHED, key);
+    else notes.skip(VANISHED, key, null);
   }
 }
 

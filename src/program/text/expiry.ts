@@ -7,8 +7,12 @@ import { durationMsOf } from "./duration.ts";
 import { isoTime } from "./output.ts";
 
 const SECONDS = /^\d{1,15}(\.\d{1,20})?$/;
-/** ISO 8601: a date with an optional time and zone. */
-const DATE = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d{1,9})?)?)(Z|[+-]\d\d:?\d\d)?)?$/i;
+/**
+ * A date with an optional time and zone, in ISO 8601 or as databases write it: `+00` (PostgreSQL), ` +01:00` (SQL
+ * Server), ` UTC` (BigQuery), ` +0100 CET` (Go). Any other name without an offset is ambiguous, as `CST` is.
+ */
+const DATE =
+  /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d{1,9})?)?)(?: ?(?:(Z|UTC|GMT)|([+-]\d\d(?::?\d\d)?)(?: (?![AP]M$)[A-Z]{2,5})?))?)?$/i;
 /** The year 2001. A smaller number was probably meant as a TTL. */
 const EARLIEST_SECONDS = 1_000_000_000;
 /** The end of the year 9999, the store's limit. A larger number is probably in milliseconds. */
@@ -40,8 +44,7 @@ export interface Expiry {
 export function parseExpires(given: string | undefined): Expiry | undefined {
   if (given === undefined) return undefined;
   if (SECONDS.test(given)) return { unixSeconds: checkedSeconds(given) };
-  const [, day = "", time = "00:00", zone] = DATE.exec(given) ?? [];
-  const ms = orNull(() => Temporal.Instant.from(`${day}T${time}${zone ?? "Z"}`).epochMilliseconds);
+  const { ms, hasZone } = readDate(given);
   if (ms === null) {
     throw usageError(
       `Cannot use --expires ${JSON.stringify(given)}, want a date such as 2030-01-31 or 2030-01-31T18:00+01:00, ` +
@@ -49,8 +52,23 @@ export function parseExpires(given: string | undefined): Expiry | undefined {
     );
   }
   const unixSeconds = ms / 1000;
-  if (zone !== undefined) return { unixSeconds };
+  if (hasZone) return { unixSeconds };
   return { unixSeconds, note: `Expires at ${isoTime(ms)}: a date without a zone is in UTC\n` };
+}
+
+/** Unix milliseconds. Null unless the text is a time with its zone. */
+export function zonedTimeMs(text: string): number | null {
+  const { ms, hasZone } = readDate(text);
+  return hasZone ? ms : null;
+}
+
+function readDate(text: string): { readonly ms: number | null; readonly hasZone: boolean } {
+  const [, day, time = "00:00", utc, offset] = DATE.exec(text) ?? [];
+  if (day === undefined) return { ms: null, hasZone: false };
+  const ms = orNull(
+    () => Temporal.Instant.from(`${day}T${time}${offset ?? "Z"}`).epochMilliseconds,
+  );
+  return { ms, hasZone: (utc ?? offset) !== undefined };
 }
 
 function checkedSeconds(given: string): number {

@@ -183,10 +183,13 @@ describe("export", () => {
     expect(await platform.run("export", "all")).toBe(0);
   });
 
-  test("for wrangler, a key that expires within a minute is left out without failing", async () => {
+  test("for wrangler, a key that expires within a minute is left out, which must be allowed", async () => {
     await put("a", "v", "?expires=1767225659.9");
     await put("b", "v", "?expires=1767225660");
-    expect(await platform.run("export", "--format", "wrangler")).toBe(0);
+    expect(await platform.run("export", "out", "--format", "wrangler")).toBe(1);
+    expect(
+      await platform.run("export", "--format", "wrangler", "--allow-loss", "expiring-keys"),
+    ).toBe(0);
     expect(JSON.parse(platform.outText())).toEqual([
       { key: "b", value: "v", expiration: 1767225660 },
     ]);
@@ -201,6 +204,16 @@ describe("export", () => {
     platform.servers.set(ORIGIN, real);
     expect(await platform.run("export", "out", "--format", "wrangler")).toBe(1);
     expect(platform.errText()).toContain("1100 keys, and 1 left out");
+  });
+
+  test("a resumed export remembers its losses", async () => {
+    await fill(1100);
+    await put("a", "v", "?expires=1767225659");
+    platform.servers.set(ORIGIN, failingFrom(2));
+    expect(await platform.run("export", "out", "--format", "wrangler")).toBe(1);
+    platform.servers.set(ORIGIN, real);
+    expect(await platform.run("export", "out", "--format", "wrangler", "--json")).toBe(1);
+    expect(JSON.parse(platform.outText()).losses).toEqual({ "expiring-keys": 1 });
   });
 
   test.each(["ndjson", "wrangler"])("nothing to export is an empty file in %s", async (format) => {
@@ -369,7 +382,7 @@ describe("export", () => {
     await platform.run("export", "out");
     const unfinished = platform.stored.get("out");
     platform.servers.set(ORIGIN, real);
-    expect(await platform.run("export", "out", "--prefix", "x")).toBe(2);
+    expect(await platform.run("export", "out", "--prefix", "x:")).toBe(2);
     expect(platform.errText()).toContain("without --prefix");
     // One file would hold values that were chosen in two ways.
     expect(await platform.run("export", "out", "--conflict", "latest")).toBe(2);

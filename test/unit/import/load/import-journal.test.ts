@@ -30,7 +30,7 @@ function lines(count: number, prefix = "k"): string {
 async function importText(text: string, ...flags: string[]): Promise<number> {
   platform.stored.set("in", new TextEncoder().encode(text));
   world.store.puts.length = 0;
-  return await platform.run("import", "in", "--quiet", ...flags);
+  return await platform.run("import", "in", "--quiet", "--allow-loss", "repeated-keys", ...flags);
 }
 
 function keysPut(): string[] {

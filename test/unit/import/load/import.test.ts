@@ -260,7 +260,7 @@ describe("import", () => {
       '{"key":"a","value":"old"}\n{"key":"b","value":"1"}\n{"key":"a","value":"new"}\n',
     );
     responding((key, attempt) => (key === "a" && attempt < 3 ? 503 : undefined));
-    expect(await platform.run("import", "in.ndjson")).toBe(0);
+    expect(await platform.run("import", "in.ndjson", "--allow-loss", "repeated-keys")).toBe(0);
     expect(await storedValue("a")).toBe("new");
   });
 
@@ -271,7 +271,7 @@ describe("import", () => {
     expect(await platform.run("import", "in.ndjson")).toBe(1);
     expect(await storedValue("a")).toBe("new");
     platform.servers.set(ORIGIN, real);
-    expect(await platform.run("import", "in.ndjson")).toBe(0);
+    expect(await platform.run("import", "in.ndjson", "--allow-loss", "repeated-keys")).toBe(0);
     expect(await storedValue("a")).toBe("new");
   });
 

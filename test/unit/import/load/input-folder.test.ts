@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { cliFiles } from "../../../../runtimes/cli/platform-files.ts";
@@ -48,6 +48,28 @@ test.each([
   expect(code).toBe(1);
   expect(text).toContain(`gyre import ${directory.path}/${name}`);
   expect((await importFolder({}, "--format", "unstorage")).code).toBe(0);
+});
+
+test.each([
+  ["v3/kv/miniflare-KVNamespaceObject/0a.sqlite", "wrangler"],
+  [`blobs/${"0a".repeat(40)}`, "wrangler"],
+  ["dump.rdb", "Redis"],
+  ["appendonlydir/appendonly.aof.1.incr.aof", "Redis"],
+  ["member/snap/db", "etcd"],
+  ["MANIFEST-000002", "LevelDB"],
+  ["app.sqlite", "SQLite"],
+])("a folder with %s is refused as that of %s", async (name, store) => {
+  expect(await importFolder({ [name]: "x" })).toEqual({
+    code: 1,
+    text: expect.stringContaining(store),
+  });
+  expect((await importFolder({}, "--format", "unstorage")).code).toBe(0);
+});
+
+test("a symbolic link is a loss", async () => {
+  symlinkSync("a", join(directory.path, "link"));
+  expect((await importFolder({ a: "1" })).code).toBe(1);
+  expect((await importFolder({}, "--allow-loss", "links")).code).toBe(0);
 });
 
 test("values of unstorage that resemble items or archives are keys", async () => {

@@ -20,7 +20,6 @@ test.each([
   ["IN.TSV", `\uFEFF${TABLE.replaceAll(",", "\t")}`, "csv", 1],
   ["in.Csv.gz", gzipSync(TABLE), "csv", 1],
   ["braces.csv", "key,value\n{user}:1,a\n", "csv", 1],
-  ["title.csv", `[Export]\n${TABLE}`, "csv", 1],
   ["cells.csv", 'key,value\na,"[\n{""key"":1}]"\n', "csv", 1],
   ["lines.csv", `\uFEFF\n${ITEM}\n${ITEM}`, "ndjson", 2],
   ["array.tsv.gz", gzipSync(`[\n ${ITEM}]`), "wrangler", 1],
@@ -28,6 +27,17 @@ test.each([
   ["empty.csv", "\n", "ndjson", 0],
 ])("%s needs no --format", async (name, content, format, items) => {
   expect(await check(name, content)).toMatchObject({ code: 0, format, items });
+});
+
+test("a table below a title is still a table, and the title is a loss", async () => {
+  const text = `[Export]\n${TABLE}`;
+  expect(await check("in.csv", text)).toMatchObject({
+    code: 1,
+    format: "csv",
+    items: 1,
+    losses: ["titles"],
+  });
+  expect(await check("in.csv", text, "--allow-loss", "titles")).toMatchObject({ code: 0 });
 });
 
 test("JSON below a stray line is still JSON", async () => {

@@ -5,6 +5,7 @@ import { createHttpWorld, type HttpWorld, ORIGIN } from "../../../support/http-w
 import { FakeRedis } from "./fake-redis.ts";
 
 const ADDRESS = "redis://127.0.0.1:6379";
+const ALLOW_HASH = ["--allow-loss", "types"];
 const REPLICA = ["role:slave", "master_host:primary", "master_port:6380"];
 const LINKED = [...REPLICA, "master_link_status:up", "master_last_io_seconds_ago:10"];
 const CUT_OFF = [...REPLICA, "master_link_status:down", "master_link_down_since_seconds:7"];
@@ -33,7 +34,7 @@ test("a replica in sync gives its strings with their expiry, and what is left ou
   redis.info["replication"] = LINKED;
   redis.info["keyspace"] = ["db0:keys=5", "db3:keys=1"];
   redis.before = (command) => command === "GET gone" && redis.keys.delete("gone");
-  expect(await platform.run("import", ADDRESS)).toBe(0);
+  expect(await platform.run("import", ADDRESS)).toBe(1);
   expect(platform.errText()).toMatch(
     /deleted.*"gone"\n.*type hash.*\nwarning: database 3.*\n3 items/,
   );
@@ -49,6 +50,22 @@ test("a replica in sync gives its strings with their expiry, and what is left ou
     { key: "b", value: "2" },
     { key: "c", value: "3" },
   ]);
+});
+
+test.each([
+  ["types", () => redis.keys.set("hash", {})],
+  ["databases", () => Object.assign(redis.info, { keyspace: ["db0:keys=4", "db3:keys=1"] })],
+  ["databases", () => redis.replies.set("INFO", new Error("NOPERM"))],
+  ["other-nodes", () => Object.assign(redis.info, { cluster: ["cluster_enabled:1"] })],
+])("the loss of %s gives exit code 1 unless that one is allowed", async (loss, arrange) => {
+  redis.keys.delete("hash");
+  redis.before = (command) => command === "GET gone" && redis.keys.delete("gone");
+  expect(await platform.run("import", ADDRESS)).toBe(0);
+  arrange();
+  expect(await platform.run("import", ADDRESS, "--dry-run")).toBe(1);
+  expect(await platform.run("import", ADDRESS, "--allow-loss", "queue")).toBe(1);
+  expect(platform.errText()).toContain(`--allow-loss queue,${loss}\n`);
+  expect(await platform.run("import", ADDRESS, "--allow-loss", `queue,${loss}`)).toBe(0);
 });
 
 describe("a replica", () => {
@@ -88,17 +105,20 @@ describe("a replica", () => {
     redis.before = () => {
       redis.info["replication"] = CUT_OFF.with(-1, `master_link_down_since_seconds:${seconds++}`);
     };
-    expect(await platform.run("import", ADDRESS, "--allow-stale", "--json")).toBe(0);
+    expect(await platform.run("import", ADDRESS, "--allow-stale", ...ALLOW_HASH, "--json")).toBe(0);
     expect(summary()).toMatchObject({
       imported: 4,
       warnings: [expect.stringContaining("cut off")],
     });
   });
 
-  test("that refuses INFO is read with a warning", async () => {
+  test("that refuses INFO needs --allow-stale", async () => {
     redis.replies.set("INFO", new Error("NOPERM")).set("HELLO", ["role", "replica"]);
-    expect(await platform.run("import", ADDRESS, "--json")).toBe(0);
-    expect(summary().warnings).toEqual([expect.stringContaining("may be cut off")]);
+    const command = ["import", ADDRESS, "--allow-loss", "types,databases", "--json"];
+    expect(await platform.run(...command)).toBe(1);
+    expect(world.store.puts).toEqual([]);
+    expect(await platform.run(...command, "--allow-stale")).toBe(0);
+    expect(summary().warnings).toContainEqual(expect.stringContaining("may be cut off"));
   });
 });
 
@@ -123,7 +143,7 @@ test.each([
     redis.info["server"] = [`run_id:${runId}`];
     throw new Error("Connection is closed.");
   };
-  expect(await platform.run("import", ADDRESS)).toBe(code);
+  expect(await platform.run("import", ADDRESS, ...ALLOW_HASH)).toBe(code);
 });
 
 test.each([

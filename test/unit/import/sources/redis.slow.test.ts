@@ -80,6 +80,7 @@ describe.skipIf(!HAS_REDIS)("an import from Redis", () => {
       "~*",
       "+@read",
       "+select",
+      "+info",
       "-pexpiretime",
     );
     await redis.client.pipeline().select(2).set("a", "1", "EX", 1e9).exec();
@@ -104,9 +105,9 @@ describe.skipIf(!HAS_REDIS)("an import from Redis", () => {
     expect(platform.errText()).toContain('key "0xff"');
   });
 
-  test("warns that a node of a cluster has only some keys", async () => {
+  test("fails because a node of a cluster has only some keys", async () => {
     await restart("--cluster-enabled", "yes", "--cluster-port", String(await freePorts(1)));
-    expect(await platform.run("import", redis.url)).toBe(0);
+    expect(await platform.run("import", redis.url)).toBe(1);
     expect(platform.errText()).toContain("every primary");
   });
 

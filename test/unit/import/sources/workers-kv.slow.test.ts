@@ -84,7 +84,8 @@ test("a key with a 404 is read in bulk, or fails while the source lists it", asy
     { name: "gone too", value: "no" },
   ]);
   expect(await run("--json")).toBe(1);
-  const { failed, skipped, converted } = JSON.parse(platform.outText());
+  const { failed, skipped, converted, losses } = JSON.parse(platform.outText());
+  expect(losses).toEqual(["conversions"]);
   expect([failed, Object.values(skipped), Object.values(converted)]).toEqual([
     1,
     [{ count: 2, examples: ["expired", "gone"] }],

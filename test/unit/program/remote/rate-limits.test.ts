@@ -43,7 +43,7 @@ async function open() {
 test.each([
   [["delete", "--prefix", "k", "--allow-partial-prefix", "--yes"], { deleted: KEYS }],
   [["import", "in"], { imported: KEYS }],
-  [["export", "out", "--prefix", "k"], { items: KEYS }],
+  [["export", "out", "--prefix", "k", "--allow-partial-prefix"], { items: KEYS }],
 ])("%p leaves the application half of a rate limit", async (words, summary) => {
   const { platform, statuses } = await open();
   expect(await platform.run(...words, "--json")).toBe(0);
@@ -54,7 +54,7 @@ test.each([
   expect(platform.clock.monotonicMs()).toBeLessThan(12_000);
 });
 
-test.each([[["import", "in"]], [["export", "out", "--prefix", "k"]]])(
+test.each([[["import", "in"]], [["export", "out", "--prefix", "k", "--allow-partial-prefix"]]])(
   "%p stops after a few batches, however slow the limit makes it",
   async (words) => {
     const { platform } = await open();
