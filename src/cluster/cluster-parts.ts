@@ -45,6 +45,7 @@ import type { MemberEntry } from "./members/member-entry.ts";
 import { MemberList } from "./members/member-list.ts";
 import { MemberPlatforms } from "./members/member-platforms.ts";
 import type { MemberReport } from "./members/member-report.ts";
+import { hasClusterVersion } from "./members/new-features.ts";
 import { PeerRejections, WRONG_CLUSTER_ADVICE } from "./members/peer-rejections.ts";
 import { ProbeBudget } from "./members/probe-budget.ts";
 import { Reachability } from "./members/reachability.ts";
@@ -460,6 +461,7 @@ export class ClusterParts {
       isReleased: meta.get(BELONGS) !== undefined,
       isInCluster: () => this.clusterId !== undefined,
       confirmedWallMs: () => this.clocks.confirmedWallMs(),
+      syncsInPages: () => hasClusterVersion({ layout: () => this.layouts.known()?.active }, 9),
       otherMembers: () =>
         this.layouts
           .known()

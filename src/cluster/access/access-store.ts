@@ -18,10 +18,13 @@ import {
   list,
   optional,
   ordinal,
+  struct,
+  text,
   wireStruct,
 } from "../peers/wire/wire-struct.ts";
 import { ReplicatedMap } from "../replicated/replicated-map.ts";
 import type { Openness, TokenContent, TokenView } from "./client-access.ts";
+import { ALL_IDS, firstPage, type IdRange, PAGE_ROWS_MAX, type Page } from "./token-pages.ts";
 import {
   addsTo,
   decodeContent,
@@ -47,8 +50,9 @@ const EVICTED_META = "access/evicted";
 const PARTS = 16;
 /** Requests no rows. */
 const NO_PART = PARTS;
-/** Each side of a network partition may have created the maximum. */
+/** Rows of a message. Below cluster version 9, a whole part must fit. */
 const ROWS_MAX = 2 * TOKENS_MAX;
+const ID = text(16);
 
 type TokensRequest = Decoded<typeof TOKENS.request>;
 type TokensResponse = Readonly<ReturnType<typeof TOKENS.response.decode>>;
@@ -63,7 +67,12 @@ export const TOKENS = controlMessage({
   id: 26,
   name: "tokens",
   onDiskFull: "maybe-stored",
-  request: wireStruct({ ...SHARED_FIELDS, part: int(0, NO_PART) }),
+  request: wireStruct({
+    ...SHARED_FIELDS,
+    part: int(0, NO_PART),
+    // Omitted for the whole part.
+    range: optional(struct({ from: ID, until: ID })),
+  }),
   response: wireStruct({
     openness: SHARED_FIELDS.openness,
     sums: checked(
@@ -73,8 +82,10 @@ export const TOKENS = controlMessage({
     ),
     rows: SHARED_FIELDS.rows,
     mayLackTokens: flag,
-    // Omitted before the first eviction.
+    // Omitted before the first eviction, unless `nextId` follows.
     evictedUntilMs: optional(int(0)),
+    // Omitted if `rows` reaches the end of the range.
+    nextId: optional(ID),
   }),
 });
 
@@ -87,6 +98,8 @@ export interface AccessParts extends Pick<ClusterOptions, "env" | "meta" | "chan
   /** Undefined while this node has no layout. */
   readonly otherMembers: () => readonly NodeId[] | undefined;
   readonly confirmedWallMs: () => number | null;
+  /** Whether every member can sync a part in pages. */
+  readonly syncsInPages: () => boolean;
 }
 
 interface Known extends TokenView {
@@ -103,6 +116,7 @@ export class AccessStore {
   #openness: Openness;
   #isIncomplete: boolean;
   #evictedMs: number;
+  #unrevokedCount = 0;
   /** Members whose tokens this node has fetched, but which were incomplete too. */
   readonly #fetchedFrom = new Set<NodeId>();
   version = 0;
@@ -183,11 +197,13 @@ export class AccessStore {
     );
   }
 
+  /** Revoked tokens take no room. Their rows stay, because only a row keeps a stale copy from reviving its token. */
   hasRoomFor(rows: readonly TokenRow[]): boolean {
     const added = rows.filter(({ id }) => !this.#tokens.has(id));
-    const count = this.count + added.length;
-    if (added.length === 0 || count <= TOKENS_MAX) return true;
-    return count - this.#evictedWith(added).length <= TOKENS_MAX;
+    const needed = countUnrevoked(added);
+    const count = this.#unrevokedCount + needed;
+    if (needed === 0 || count <= TOKENS_MAX) return true;
+    return count - countUnrevoked(this.#evictedWith(added)) <= TOKENS_MAX;
   }
 
   /** Only a confirmed clock makes room, because one that is far ahead would evict valid tokens. */
@@ -231,16 +247,24 @@ export class AccessStore {
    * @throws DiskFullError
    */
   respond(request: TokensRequest): TokensResponse {
-    const { rows, part } = request;
+    const { rows, part, range = ALL_IDS } = request;
     this.#mergeOpenness(request.openness);
     this.take(rows);
+    const news = this.#pageOf(part === NO_PART ? [] : this.#map.newsFor(rows, isIn(part, range)));
+    const omitsEvicted = this.#evictedMs === 0 && news.nextId === undefined;
     return {
       openness: this.#openness,
       sums: this.#sums,
-      rows: part === NO_PART ? [] : this.#map.newsFor(rows, isIn(part)),
+      rows: news.rows,
       mayLackTokens: this.#mayLackTokens,
-      evictedUntilMs: this.#evictedMs || undefined,
+      evictedUntilMs: omitsEvicted ? undefined : this.#evictedMs,
+      nextId: news.nextId,
     };
+  }
+
+  #pageOf(rows: readonly TokenRow[]): Page {
+    const isCut = rows.length > PAGE_ROWS_MAX && this.#parts.syncsInPages();
+    return isCut ? firstPage(rows) : { rows, nextId: undefined };
   }
 
   /** Pushes rows to a member. @throws PeerError */
@@ -255,11 +279,7 @@ export class AccessStore {
     const differing = this.#sums.flatMap((sum, part) =>
       equalBytes(sum, response.sums[part] as Uint8Array) ? [] : [part],
     );
-    await Promise.all(
-      differing.map(async (part) => {
-        this.take((await this.#ask(node, this.#map.rows(isIn(part)), part)).rows);
-      }),
-    );
+    await Promise.all(differing.map((part) => this.#exchangePart(node, part)));
     if (!this.#isIncomplete) return;
     this.#fetchedFrom.add(node);
     // Two new members must not take each other's tokens for all.
@@ -268,8 +288,25 @@ export class AccessStore {
     this.#tryToStore();
   }
 
-  async #ask(node: NodeId, rows: readonly TokenRow[], part: number): Promise<TokensResponse> {
-    const request = { openness: this.#openness, rows, part };
+  async #exchangePart(node: NodeId, part: number): Promise<void> {
+    let from: string | undefined = ALL_IDS.from;
+    while (from !== undefined) {
+      const own = this.#pageOf(this.#map.rows(isIn(part, { ...ALL_IDS, from })));
+      const isWhole = from === ALL_IDS.from && own.nextId === undefined;
+      const range = isWhole ? undefined : { from, until: own.nextId ?? ALL_IDS.until };
+      const response = await this.#ask(node, own.rows, part, range);
+      this.take(response.rows);
+      from = response.nextId ?? own.nextId;
+    }
+  }
+
+  async #ask(
+    node: NodeId,
+    rows: readonly TokenRow[],
+    part: number,
+    range?: IdRange,
+  ): Promise<TokensResponse> {
+    const request = { openness: this.#openness, rows, part, range };
     const response = await call(this.#parts.channel, node, TOKENS, request, VOTER_REQUEST);
     this.#mergeOpenness(response.openness);
     this.#noteEvicted(response.evictedUntilMs ?? 0);
@@ -296,6 +333,8 @@ export class AccessStore {
   #index(before: TokenRow | undefined, row: TokenRow | undefined): void {
     this.#toggle(before);
     this.#toggle(row);
+    if (before?.isRevoked === false) this.#unrevokedCount--;
+    if (row?.isRevoked === false) this.#unrevokedCount++;
     if (row !== undefined) {
       const { id, isRevoked } = row;
       this.#tokens.set(id, { ...this.#contentOf(row), id, isRevoked, row });
@@ -326,6 +365,10 @@ function partOf(id: string): number {
   return Number.parseInt(id.slice(0, 1), 16);
 }
 
-function isIn(part: number): (id: string) => boolean {
-  return (id) => partOf(id) === part;
+function isIn(part: number, { from, until }: IdRange): (id: string) => boolean {
+  return (id) => partOf(id) === part && id >= from && id < until;
+}
+
+function countUnrevoked(tokens: readonly Pick<TokenRow, "isRevoked">[]): number {
+  return tokens.filter(({ isRevoked }) => !isRevoked).length;
 }

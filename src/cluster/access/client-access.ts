@@ -60,7 +60,7 @@ export interface ClientAccess {
    * voters has them. @throws DiskFullError
    */
   load(tokens: readonly StoredToken[]): Promise<"stored" | "uncertain" | "full" | "malformed">;
-  /** The first token closes the cluster permanently. `full`: TOKENS_MAX is reached. @throws DiskFullError */
+  /** The first token closes the cluster permanently. `full`: TOKENS_MAX are not revoked. @throws DiskFullError */
   create(token: NewToken): Promise<Unreached | "full">;
   /**
    * `isCertain`: a majority of the voters stored the revocation, so no node accepts the token after its next start or

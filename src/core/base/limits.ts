@@ -49,7 +49,7 @@ export const IDEMPOTENCY_KEY_BYTES_MAX = 64;
 export const ENTITY_TAGS_MAX = 64;
 /** Characters of an entity tag, with quotes. Ours have at most 39, so a longer one cannot match and is skipped. */
 export const ENTITY_TAG_CHARS_MAX = 256;
-/** Access tokens, with revoked and expired ones: every node holds all. More: a long-expired one is evicted, or 409. */
+/** Access tokens that are not revoked: every node holds all. More: a long-expired one is evicted, or 409. */
 export const TOKENS_MAX = 10_000;
 /** How long an expired access token is safe from eviction: far longer than clocks usually differ. */
 export const EXPIRED_TOKEN_KEPT_MS = 30 * 24 * 3_600_000;

@@ -387,7 +387,10 @@ async function loadTokens(
         "Cannot read a token's body: want it as GET /v1/cluster/backup/tokens returns it",
       );
     case "full":
-      throw new HttpProblem("too_many_tokens", `A cluster holds at most ${TOKENS_MAX} tokens`);
+      throw new HttpProblem(
+        "too_many_tokens",
+        `A cluster holds at most ${TOKENS_MAX} tokens that are not revoked`,
+      );
     case "uncertain":
       throw unavailable("A majority of the voters has not stored the tokens yet: retry");
     case "stored":

@@ -106,7 +106,7 @@ async function create(deps: HttpDeps, req: HttpRequest, { note }: AdminSteps): P
   if (unreached === "full") {
     throw new HttpProblem(
       "too_many_tokens",
-      `The cluster has reached its limit of ${TOKENS_MAX} tokens, revoked ones included: use an existing one. A token makes room 30 days after it expires, if the nodes' clocks agree`,
+      `The cluster has reached its limit of ${TOKENS_MAX} tokens that are not revoked: revoke one, or use an existing one. A token also makes room 30 days after it expires, if the nodes' clocks agree`,
     );
   }
   return jsonResponse(req, 201, {

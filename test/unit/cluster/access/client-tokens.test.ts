@@ -220,5 +220,8 @@ describe("access tokens", () => {
       void access.create({ id: idOf(number), digest, name: "", expiresAtMs: 0, grants: GRANTS });
     }
     expect(await create(world, 0, idOf(TOKENS_MAX))).toBe("full");
+    await world.settle(access.revoke(idOf(0)));
+    expect(await create(world, 0, idOf(TOKENS_MAX))).toMatchObject({ away: [] });
+    expect(await create(world, 0, idOf(TOKENS_MAX + 1))).toBe("full");
   });
 });

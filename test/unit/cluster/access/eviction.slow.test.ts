@@ -49,6 +49,7 @@ class FullNode {
       isInCluster: () => true,
       otherMembers: () => [PEER],
       confirmedWallMs: () => this.nowMs,
+      syncsInPages: () => true,
     } as unknown as AccessParts);
   }
 }
@@ -97,6 +98,28 @@ test("an evicted token stays as revoked on a full disk, and is deleted later", (
   expect(store.count).toBe(TOKENS_MAX);
   expect(store.digest()).not.toEqual(before);
   expect(store.digest()).toEqual(node.open().digest());
+});
+
+test("revoked tokens take no room, also after a restart, and a stale copy revives none", () => {
+  const node = new FullNode();
+  node.nowMs = null;
+  node.store.take(LASTING.map((row) => ({ ...row, isRevoked: true })));
+  node.store = node.open();
+  const replacements = LASTING.map((_, i) => fresh(i));
+  expect(node.store.hasRoomFor(replacements)).toBe(true);
+  node.store.take(replacements);
+  node.store.take(LASTING);
+  expect(LASTING.every(({ id }) => node.store.find(id)?.isRevoked)).toBe(true);
+  const another = fresh(TOKENS_MAX);
+  expect(node.store.hasRoomFor([another])).toBe(false);
+  expect(node.store.hasRoomFor([{ ...another, isRevoked: true }])).toBe(true);
+});
+
+test("evicting a revoked token makes no room a second time", () => {
+  const { store } = new FullNode();
+  store.take([{ ...OLDEST, isRevoked: true }]);
+  expect(store.hasRoomFor([0, 1].map(fresh))).toBe(true);
+  expect(store.hasRoomFor([0, 1, 2].map(fresh))).toBe(false);
 });
 
 test("many evicted tokens are deleted in one change", () => {
