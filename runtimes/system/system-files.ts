@@ -91,6 +91,7 @@ export function createSystemFiles(driver: SqliteDriver): Files {
       }),
     copy: copyOf,
     share,
+    canLink,
     syncDirectory: syncDirectoryAsync,
     rename: (from, to) => {
       renameSync(from, to);
@@ -208,11 +209,22 @@ async function copyOf(from: string, to: string): Promise<void> {
 }
 
 async function share(from: string, to: string): Promise<void> {
+  if (!(await tryLink(from, to))) await copyOf(from, to);
+}
+
+async function canLink(from: string, to: string): Promise<boolean> {
+  const isLinked = await tryLink(from, to);
+  if (isLinked) await rm(to);
+  return isLinked;
+}
+
+async function tryLink(from: string, to: string): Promise<boolean> {
   try {
     await link(from, to);
+    return true;
   } catch (error) {
     if (!NO_LINK.includes(codeOf(error))) throw error;
-    await copyOf(from, to);
+    return false;
   }
 }
 

@@ -87,8 +87,10 @@ export interface Files {
   sha256(path: string, proceed?: () => Promise<void>): Promise<string>;
   /** Copies (0600) a file of any size without blocking. The bytes are durable; the name is after `syncDirectory`. */
   copy(from: string, to: string): Promise<void>;
-  /** Like `copy`, for an immutable file. Within one file system it makes a hard link, which takes no space. */
+  /** Like `copy`, for an immutable file. Within one mount it makes a hard link, which takes no space. */
   share(from: string, to: string): Promise<void>;
+  /** Whether `share` would make a hard link. It makes one to find out, and removes it. */
+  canLink(from: string, to: string): Promise<boolean>;
   /** Makes the names in a directory durable. */
   syncDirectory(path: string): Promise<void>;
   rename(from: string, to: string): void;

@@ -10,19 +10,21 @@ import { SqliteError } from "../env/sqlite.ts";
 import { type BackupParts, makeBackup } from "../storage/directory/backup.ts";
 import { DataDirectoryError } from "../storage/directory/data-directory-error.ts";
 import type { DataDirectoryOptions } from "../storage/directory/data-directory-options.ts";
+import { IDENTITY_FILES } from "../storage/directory/identity-file.ts";
 import type { BackupMeta, Manifest } from "../storage/directory/manifest.ts";
 import { requestRepair } from "../storage/directory/next-start.ts";
 import { reading, readingAsync } from "../storage/directory/reading.ts";
 import { type RestoreParts, restoreBackup } from "../storage/directory/restore.ts";
 import {
   type DirectoryReport,
+  mayAffectRows,
   verdictOf,
   verifyDirectory,
   whileStopped,
 } from "../storage/directory/verify-directory.ts";
 import { holdingsMeta, holdingsOf, holdsOnlyCopy } from "./holdings.ts";
 import { accessIn, openIfReleased, type RestoredAccess } from "./restored-access.ts";
-import { newCluster, sameCluster } from "./restored-cluster.ts";
+import { clusterIdOf, newCluster, sameCluster } from "./restored-cluster.ts";
 import { isNodeBackup } from "./verify-node-backup.ts";
 
 export type { DirectoryReport, Manifest, RestoredAccess };
@@ -103,7 +105,8 @@ export async function backupLocked(
 ): Promise<Manifest> {
   const { data, target } = request;
   const before = await verifyDirectory({ ...world, path: data, onProgress });
-  const damage = before.findings.find((finding) => finding.kind === "damage");
+  // A restore repairs any other damage.
+  const damage = before.findings.find(mayAffectRows);
   if (verdictOf(before.findings) === "unknown") {
     const reason = before.findings.find((finding) => finding.kind === "unchecked")?.what;
     throw new DataDirectoryError(
@@ -111,9 +114,10 @@ export async function backupLocked(
     );
   }
   if (damage !== undefined || before.identity === null) {
+    const { where, what } = damage ?? { where: IDENTITY_FILES[0], what: "no copy of it is intact" };
     throw new DataDirectoryError(
-      `Cannot back up ${data}: it is damaged (${damage?.where}: ${damage?.what}). Run \`gyre verify ${shellWord(data)} --repair\`, and ` +
-        "start the node to repair it from its peers.",
+      `Cannot back up ${data}: it is damaged (${where}: ${what}). Keep a copy of the directory (\`cp -a\`), then run ` +
+        `\`gyre verify ${shellWord(data)} --repair\`, and follow its advice.`,
     );
   }
   const { nodeId, clusterId, boots } = before.identity;
@@ -181,6 +185,7 @@ export async function restoreData(
     ...world,
     ...parts,
     isOnlyCopy: holdsOnlyCopy,
+    clusterIdOf,
     onRepaired: (fault) => {
       repaired = fault;
     },

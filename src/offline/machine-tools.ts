@@ -6,6 +6,7 @@ import { prepareTarget } from "../storage/directory/backup.ts";
 import { refuseUnlessFits } from "../storage/directory/backup-space.ts";
 import { attempt, DataDirectoryError } from "../storage/directory/data-directory-error.ts";
 import { MANIFEST_FILE } from "../storage/directory/manifest.ts";
+import { MANIFEST_REMEDY } from "../storage/directory/manifest-check.ts";
 import { BESIDE_MEMBER_0, notEmpty } from "../storage/directory/restore.ts";
 import { whileStopped } from "../storage/directory/verify-directory.ts";
 import {
@@ -128,7 +129,7 @@ export function readMachineBackup({ files }: DataWorld, backup: string): Machine
   const file = `${backup}/${MANIFEST_FILE}`;
   const bytes = attempt(`read ${file}`, "", () => files.read(file));
   if (bytes === undefined) return null;
-  return attempt(`parse ${file}`, "Use another backup.", () => decodeMachineManifest(bytes));
+  return attempt(`parse ${file}`, MANIFEST_REMEDY, () => decodeMachineManifest(bytes));
 }
 
 /**
@@ -199,7 +200,7 @@ async function checkMachineBackup(
     const file = `${memberBackupPath(backup, stripe)}/${MANIFEST_FILE}`;
     if (files.exists(file) && (await files.sha256(file)) === sha256) continue;
     throw new DataDirectoryError(
-      `Cannot restore ${backup}: ${file} is missing, or belongs to another backup. Use another backup.`,
+      `Cannot restore ${backup}: ${file} is missing, or belongs to another backup. Use another copy of this backup, or restore each directory in ${backup}/members by itself.`,
     );
   }
 }

@@ -1,16 +1,16 @@
 /** Changes to the meta rows of a backup whose node does not rejoin a running cluster. */
-import { encode } from "@msgpack/msgpack";
+import { decode, encode } from "@msgpack/msgpack";
 import { decodeLayout, encodeLayout } from "../cluster/layout/layout-codec.ts";
 import { BELONGS, DOCUMENT, REUNITING_META } from "../cluster/layout/layout-store.ts";
 import { ADDRESS_BOOK } from "../cluster/members/address-book.ts";
 import { bytesToHex, utf8Encode } from "../core/base/bytes.ts";
 import type { Hasher } from "../core/base/hasher.ts";
-import { type NodeId, parseClusterId, parseNodeId } from "../core/base/ids.ts";
+import { type ClusterId, type NodeId, parseClusterId, parseNodeId } from "../core/base/ids.ts";
 import { layoutOfNewCluster } from "../core/layout/new-cluster.ts";
 import { ACTOR_OF_META } from "../replication/replica/actor-book.ts";
 import { DATABASE_OF_META, DATABASE_SEEN_META } from "../storage/contract/meta-names.ts";
 import { DataDirectoryError } from "../storage/directory/data-directory-error.ts";
-import type { Manifest } from "../storage/directory/manifest.ts";
+import type { BackupMeta, Manifest } from "../storage/directory/manifest.ts";
 import type { Afresh, RestoredMeta } from "../storage/directory/restore.ts";
 
 type MetaChanges = Map<string, Uint8Array | null>;
@@ -22,6 +22,12 @@ type MetaChanges = Map<string, Uint8Array | null>;
  */
 function reuniting(): MetaChanges {
   return new Map([...REUNITING_META, [ADDRESS_BOOK, null] as const]);
+}
+
+/** Undefined for a database that had not joined a cluster, or had just replaced a lost one. */
+export function clusterIdOf(meta: BackupMeta): ClusterId | undefined {
+  const stored = meta.get(BELONGS);
+  return stored && parseClusterId(String(decode(stored)));
 }
 
 /** Every node of the cluster is restored, under its own id. */

@@ -203,7 +203,7 @@ function rootNote(data: string): string {
 
 function repairNote({ repaired }: Restored): string {
   if (repaired === undefined) return "";
-  return `The backup's database was damaged (${repaired}), so it was rebuilt from its rows. Check the disk of the node that made it.\n`;
+  return `The backup was damaged (${repaired}), and the restore has repaired that: no row is lost. Check the disks that it came from.\n`;
 }
 
 /** A token revoked after the backup is valid again until the node learns of the revocation. */

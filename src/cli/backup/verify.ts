@@ -157,7 +157,10 @@ async function verifyMembers(
 
 const BACKUP_ADVICE = {
   sound: [],
-  damaged: ["This backup cannot be restored. Use another copy of it, or take a new one."],
+  damaged: [
+    "This backup cannot be restored. Use another copy of it, or take a new one.",
+    'If only manifest.json is damaged, it can be mended: see docs/operations/backup.md, "Damage".',
+  ],
   unknown: ["No damage was found. Remove the cause, and verify again."],
 } as const;
 
@@ -236,12 +239,12 @@ function render(path: string, report: DirectoryReport, isRepairRequested: boolea
 
 function repairAdvice({ identity }: DirectoryReport, isRequested: boolean): string[] {
   const next = isRequested
-    ? "A repair is requested. Start the node: it checks the database, reads every row, and fetches what is damaged from the other owners. " +
+    ? "A repair is requested. Start the node: it checks the database, repairs what has lost no row, reads every row, and fetches what is damaged from the other owners. " +
       "Verify again after it has logged scrub-ended, or doubt-ended if it rebuilds."
     : "Nothing was changed. To make the node repair this from the other owners, repeat the command with --repair, and start the node.";
   const limit =
     identity?.onlyCopy === true
-      ? "Some rows of this node have no other owner, and no repair brings those back: put the listed keys again, or restore the newest backup."
+      ? "Some rows of this node have no other owner, and no repair brings those back: if keys are listed, put them again. A restore would lose all writes since its backup."
       : "Damage that remains needs your action.";
   return [next, `${limit} See docs/operations/disks.md, "A damaged disk".`];
 }

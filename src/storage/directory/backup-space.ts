@@ -1,7 +1,7 @@
 /** Keeps a backup from filling its disk, which may be the one that the node's clients write to. */
 import type { DiskSpace } from "../../env/disk.ts";
 import type { Files } from "../../env/files.ts";
-import { DataDirectoryError } from "./data-directory-error.ts";
+import { DataDirectoryError, failure } from "./data-directory-error.ts";
 import { VALUES_DIRECTORY } from "./values-directory.ts";
 
 const MIB = 2 ** 20;
@@ -34,8 +34,7 @@ export async function refuseUnlessFits(
   for (const data of directories) {
     // Pages that are only in the log add little, and the checks during the copy cover them.
     neededBytes += files.sizeBytes(`${data}/gyre.db`) ?? 0;
-    // On the same disk, large values are hard links.
-    if (!isSameDisk(files, data, target)) neededBytes += await bytesOfValues(files, data);
+    if (await areValuesCopied(files, data, target)) neededBytes += await bytesOfValues(files, data);
   }
   const space = await files.freeSpace(target);
   const sparedBytes = sparedBytesOf(parts, space);
@@ -68,6 +67,20 @@ function sparedBytesOf({ running }: BackupSpaceParts, { bytes }: DiskSpace): num
 function isSameDisk(files: Files, a: string, b: string): boolean {
   const deviceOf = (path: string): string | undefined => files.idOf(path)?.split(":")[0];
   return deviceOf(a) === deviceOf(b);
+}
+
+/** Only an attempt tells: no hard link crosses two mounts of one device, and some file systems have none. */
+async function areValuesCopied(files: Files, data: string, target: string): Promise<boolean> {
+  const path = `${data}/${VALUES_DIRECTORY}`;
+  for await (const name of files.valueFiles(path, true).names()) {
+    try {
+      return !(await files.canLink(`${path}/${name}`, `${target}/${name}`));
+    } catch (error) {
+      // A running member may have removed the value since it was listed.
+      if (files.exists(`${path}/${name}`)) throw failure(`write to ${target}`, REMEDY, error);
+    }
+  }
+  return false;
 }
 
 async function bytesOfValues(files: Files, data: string): Promise<number> {

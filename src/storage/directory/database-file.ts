@@ -18,11 +18,13 @@ import { attempt, DataDirectoryError, failure } from "./data-directory-error.ts"
 import type { DatabaseFileOptions } from "./data-directory-options.ts";
 import { isExpectedDatabase } from "./database-birth.ts";
 import { visibleDamage } from "./database-check.ts";
+import { type Repair, repairDatabase } from "./database-repair.ts";
 import { inUseError } from "./directory-lock.ts";
 import {
   damageBehindMarkers,
   logDiscard,
   onlyCopyError,
+  REPAIR_REMEDY,
   SuspectDatabaseError,
   uncheckedError,
 } from "./escalation.ts";
@@ -58,6 +60,8 @@ export class DatabaseFile {
   readonly #save: (state: DatabaseState) => void;
   readonly #nextStart: NextStart;
   readonly #evidence: Evidence;
+  /** Null until a repair has been tried. */
+  #repair: Repair | null = null;
 
   constructor(
     options: DatabaseFileOptions,
@@ -93,7 +97,8 @@ export class DatabaseFile {
       case "behind":
       case "dropped": {
         const reason = damage ?? this.#knownDamage();
-        return reason === null ? this.#openExisting(state) : this.#discard(reason);
+        if (reason === null || this.#tryRepair(reason)) return this.#openExisting(state);
+        return this.#discard(reason);
       }
     }
   }
@@ -126,6 +131,22 @@ export class DatabaseFile {
     return marked ?? attempt(`read ${this.#file}`, READ_REMEDY, () => visibleDamage(this.#options));
   }
 
+  /** Returns whether the database is sound now. REQUIRES: it is closed. */
+  #tryRepair(reason: string): boolean {
+    this.#repair = repairDatabase(this.#options);
+    if (this.#repair.state !== "repaired") return false;
+    this.#nextStart.clearCondemnation();
+    this.#nextStart.clearReorder();
+    this.#options.logger.warn("database-repaired", {
+      file: this.#file,
+      reason,
+      consequence:
+        "no row was lost: all were copied to a new file, which has replaced the damaged one",
+      advice: "look for disk and memory errors in the kernel's log",
+    });
+    return true;
+  }
+
   #openExisting(before: UsableState): OpenedDatabase {
     let state = before;
     this.#persistLog();
@@ -151,6 +172,7 @@ export class DatabaseFile {
     let order: RowOrder = isDisordered ? "restored" : "kept";
     let disk = this.#tryOpen(true, onDropped, isDisordered ? onOrdered : undefined);
     if (typeof disk === "string" && isDisordered && this.#owner.onlyCopy === true) {
+      if (this.#repair === null && this.#tryRepair(disk)) return this.#openExisting(state);
       order = "failed";
       disk = this.#tryOpen(true, onDropped);
     }
@@ -187,6 +209,11 @@ export class DatabaseFile {
     const isTrusted = !isRebuilding(state) && order !== "restored" && suspicion === null;
     const isSound = isTrusted || this.#verify(disk, state, order);
     if (isSound === "unknown") return { disk, state };
+    if (!isSound && this.#repair === null) {
+      disk.abandon();
+      this.#tryRepair("its structure is broken");
+      return this.#openExisting(state);
+    }
     if (suspicion !== null) {
       this.#options.logger.warn("database-checked", { reason: suspicion, isWhole: isSound });
     }
@@ -292,7 +319,7 @@ export class DatabaseFile {
    */
   #discard(reason: string): OpenedDatabase {
     if (this.#owner.onlyCopy === true && this.#options.files.exists(this.#file)) {
-      throw onlyCopyError(this.#options, reason);
+      throw onlyCopyError(this.#options, reason, this.#repair);
     }
     this.#save("lost");
     logDiscard(this.#options, reason, this.#evidence.unusedName);
@@ -416,7 +443,10 @@ export class DatabaseFile {
       file: this.#file,
       consequence:
         "the only copy has damage beyond its keys: readable rows are served, but reads and lists may miss rows",
-      advice: "make a copy of the directory, then restore the newest backup",
+      advice:
+        this.#repair?.state === "failed"
+          ? `no row is lost, but the repair failed (${this.#repair.reason}). ${REPAIR_REMEDY}`
+          : "copy the directory, and export what is readable before you restore a backup, which lacks all later writes",
     });
   }
 

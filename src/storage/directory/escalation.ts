@@ -5,9 +5,13 @@ import { isDamage } from "../repair/malformed-rows.ts";
 import { DataDirectoryError } from "./data-directory-error.ts";
 import type { DataDirectoryOptions } from "./data-directory-options.ts";
 import { checkDatabase } from "./database-check.ts";
+import type { Repair } from "./database-repair.ts";
 import { countSideRows } from "./diagnosis.ts";
 import type { NextStart } from "./next-start.ts";
 import { decodeLastExit, REPAIR_HISTORY_FILE } from "./repair-history.ts";
+
+export const REPAIR_REMEDY =
+  "It needs space for a second copy of the database. Free some, or copy the directory to a sound disk, and start again.";
 
 /** An attempt to start has met what looks like damage. The message is for the case that a check finds none. */
 export class SuspectDatabaseError extends DataDirectoryError {
@@ -135,11 +139,22 @@ function retryAdvice({ path, files }: DataDirectoryOptions): string {
 }
 
 /** The error for a damaged database that must not be moved aside. */
-export function onlyCopyError(options: DataDirectoryOptions, reason: string): DataDirectoryError {
+export function onlyCopyError(
+  options: DataDirectoryOptions,
+  reason: string,
+  repair: Repair | null,
+): DataDirectoryError {
   const { path } = options;
+  if (repair?.state === "failed") {
+    return new DataDirectoryError(
+      `Cannot use database ${path}/gyre.db: ${reason}. Some of its rows are on no other node, so keep it. ` +
+        `Its repair failed: ${repair.reason}. ${REPAIR_REMEDY}`,
+    );
+  }
   return new DataDirectoryError(
     `Cannot use database ${path}/gyre.db: ${reason}. Some of its rows are on no other node, so it was left unchanged. ` +
-      `Run \`gyre verify ${shellWord(path)}\` to see the damage, and \`gyre restore\` the newest backup into an empty directory. ` +
+      `Run \`gyre verify ${shellWord(path)}\` to see the damage. Keep the directory: it has the writes since the newest backup, ` +
+      "which `gyre restore` can put into an empty one. " +
       `Or move gyre.db away: a node with co-owners then continues without the rows that only it had.${retryAdvice(options)}`,
   );
 }

@@ -1,12 +1,17 @@
-import { utf8Decode, utf8Encode } from "../../core/base/bytes.ts";
+import { utf8Decode } from "../../core/base/bytes.ts";
 import { type ClusterId, type NodeId, parseClusterId, parseNodeId } from "../../core/base/ids.ts";
 import type { ShardList } from "../../core/layout/shard-list.ts";
 import { asObject, count, type Fields, text } from "./json-fields.ts";
+import { encodeChecked, verifyCheck } from "./manifest-check.ts";
 
 export const MANIFEST_FILE = "manifest.json";
 const FORMAT = 1;
 /** For backups with large values. An older `gyre restore` would skip them, so it must reject the manifest. */
 const FORMAT_WITH_VALUES = 2;
+const FIELDS_WITHOUT_CHECK = [
+  ...["format", "gyre", "createdAtMs", "nodeId", "clusterId", "boots"],
+  ...["sequence", "rows", "files", "values", "holdings"],
+];
 
 export interface BackedUpFile {
   readonly name: string;
@@ -58,7 +63,7 @@ export interface Manifest {
 
 export function encodeManifest(manifest: Manifest): Uint8Array {
   const format = manifest.values === undefined ? FORMAT : FORMAT_WITH_VALUES;
-  return utf8Encode(`${JSON.stringify({ format, ...manifest }, null, 2)}\n`);
+  return encodeChecked({ format, ...manifest });
 }
 
 /** @throws TypeError or SyntaxError that says what is wrong. */
@@ -70,9 +75,12 @@ export function decodeManifest(bytes: Uint8Array): Manifest {
       `its format is ${String(format)}, and this Gyre supports ${FORMAT} and ${FORMAT_WITH_VALUES}`,
     );
   }
+  verifyCheck(fields, FIELDS_WITHOUT_CHECK);
   const files = fields["files"];
   if (!Array.isArray(files)) throw new TypeError("expected a list of files");
   const clusterId = fields["clusterId"];
+  // Without a checksum, `format` may be damaged, and the restore would leave the values out.
+  const hasValues = format === FORMAT_WITH_VALUES || "values" in fields;
   return {
     gyre: text(fields, "gyre"),
     createdAtMs: count(fields, "createdAtMs"),
@@ -88,7 +96,7 @@ export function decodeManifest(bytes: Uint8Array): Manifest {
       if (!/^[a-z][a-z0-9.-]*$/.test(name)) throw new TypeError(`expected a file name: ${name}`);
       return { name, bytes: count(file, "bytes"), sha256: text(file, "sha256") };
     }),
-    ...(format === FORMAT_WITH_VALUES && { values: valuesOf(asObject(fields["values"])) }),
+    ...(hasValues && { values: valuesOf(asObject(fields["values"])) }),
   };
 }
 

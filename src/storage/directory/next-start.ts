@@ -20,6 +20,11 @@ export function requestRepair({ path, files }: Pick<DataDirectoryOptions, "path"
   });
 }
 
+/** Makes this start or the next check the structure. */
+export function requestCheck({ path, files }: Pick<DataDirectoryOptions, "path" | "files">): void {
+  files.write(`${path}/gyre.db.suspect`, NOTHING);
+}
+
 export class NextStart {
   readonly history: RepairHistory;
   readonly #files: Files;

@@ -3,13 +3,13 @@
  * rows were read back. So it has all rows, and also any damage that the node's file had elsewhere.
  */
 import { SqliteError } from "../../env/sqlite.ts";
-import { copyRows, structureFault } from "../repair/rebuild.ts";
+import { structureFault } from "../repair/rebuild.ts";
 import { pragmaNumber, SCHEMA_VERSION } from "../tables/schema.ts";
 import { failure } from "./data-directory-error.ts";
 import type { DataDirectoryOptions } from "./data-directory-options.ts";
+import { replaceWithCopy } from "./database-repair.ts";
 import { HEADER_BYTES, hasUnknownVersions } from "./file-header.ts";
-import { reading, readingAsync } from "./reading.ts";
-import { verifyDatabase } from "./verify-database.ts";
+import { reading } from "./reading.ts";
 
 type Parts = Pick<DataDirectoryOptions, "files" | "driver" | "hasher">;
 
@@ -17,23 +17,17 @@ type Parts = Pick<DataDirectoryOptions, "files" | "driver" | "hasher">;
  * Returns the fault that it has repaired, or null if there was none. REQUIRES: `file` is a copy that may be lost, and
  * has no log. @throws DataDirectoryError
  */
-export async function repairIfDamaged(parts: Parts, file: string): Promise<string | null> {
+export function repairIfDamaged(parts: Parts, file: string): string | null {
   const fault = findFault(parts, file);
   if (fault === null) return null;
-  const { files } = parts;
-  const rebuilt = `${file}.rebuilt`;
   try {
-    rebuild(parts, file, rebuilt);
-    await verifyRows(parts, rebuilt);
-    await files.syncAsync(rebuilt);
-    files.rename(rebuilt, file);
+    replaceWithCopy(parts, file);
     return fault;
   } catch (error) {
-    files.remove(rebuilt);
     const remedy =
       error instanceof SqliteError && error.kind === "full"
         ? "The repair needs space for a second copy of the database."
-        : "Check this disk, or use another backup.";
+        : "Check this disk and try again, before you turn to an older backup.";
     throw failure(`repair the backup's database (${fault})`, remedy, error);
   }
 }
@@ -52,30 +46,4 @@ function findFault(parts: Parts, file: string): string | null {
     if (!(error instanceof SqliteError)) throw error;
     return error.message;
   }
-}
-
-function rebuild({ driver }: Parts, from: string, to: string): void {
-  const database = driver.open(to);
-  try {
-    copyRows(database, from);
-  } finally {
-    database.close();
-  }
-}
-
-/** Compares the rows with their checksums and their counters. @throws Error at the first fault. */
-async function verifyRows(parts: Parts, file: string): Promise<void> {
-  await readingAsync(parts, file, (database) =>
-    verifyDatabase({
-      database,
-      hasher: parts.hasher,
-      onFinding: ({ kind, where, what }) => {
-        if (kind === "damage") throw new Error(`${where}: ${what}`);
-      },
-      onProgress: () => Promise.resolve(),
-      // The manifest has vouched for the files of large values.
-      valueFault: () => Promise.resolve(null),
-      structure: false,
-    }),
-  );
 }

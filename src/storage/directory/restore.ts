@@ -1,4 +1,5 @@
-import { utf8Encode } from "../../core/base/bytes.ts";
+import { utf8Decode, utf8Encode } from "../../core/base/bytes.ts";
+import { type ClusterId, parseNodeId } from "../../core/base/ids.ts";
 import type { Files } from "../../env/files.ts";
 import {
   ACTOR_META,
@@ -11,10 +12,12 @@ import { openSqliteDisk } from "../sqlite/open-sqlite-disk.ts";
 import { mismatchesOf } from "./backup-check.ts";
 import { attempt, DataDirectoryError } from "./data-directory-error.ts";
 import type { DataDirectoryOptions } from "./data-directory-options.ts";
+import { fromMeta } from "./diagnosis.ts";
 import { DirectoryLock } from "./directory-lock.ts";
 import { encodeIdentity, type Identity } from "./identity.ts";
 import { IDENTITY_FILES } from "./identity-file.ts";
 import { type BackupMeta, decodeManifest, MANIFEST_FILE, type Manifest } from "./manifest.ts";
+import { MANIFEST_REMEDY } from "./manifest-check.ts";
 import { repairIfDamaged } from "./restore-repair.ts";
 import { readValueList, VALUE_LIST_FILE } from "./value-list.ts";
 import { VALUES_DIRECTORY } from "./values-directory.ts";
@@ -43,7 +46,9 @@ export interface RestoreParts
     found: RestoredMeta,
     manifest: Manifest,
   ) => ReadonlyMap<string, Uint8Array | null>;
-  /** Called if the backup's database had damage that lost no row, and the restored one does not. */
+  /** The cluster that the database belongs to, by its meta rows. Undefined if they name none. */
+  readonly clusterIdOf?: (meta: BackupMeta) => ClusterId | undefined;
+  /** Called if the backup had damage that lost no row, and the restored directory does not. */
   readonly onRepaired?: (fault: string) => void;
   /**
    * Null if the node rejoins a running cluster and learns the newest layout there. Otherwise only other restored nodes
@@ -79,11 +84,10 @@ export async function restoreBackup(parts: RestoreParts): Promise<Manifest> {
   try {
     refuseUnlessEmpty(files, target);
     await parts.first?.();
-    await fill({ ...parts, ...lock.access }, manifest);
+    return await fill({ ...parts, ...lock.access }, manifest);
   } finally {
     lock.release();
   }
-  return manifest;
 }
 
 function refuseUnlessEmpty(files: Files, target: string): void {
@@ -97,20 +101,21 @@ export function notEmpty(target: string): DataDirectoryError {
   );
 }
 
-async function fill(parts: RestoreParts, manifest: Manifest): Promise<void> {
+async function fill(parts: RestoreParts, listed: Manifest): Promise<Manifest> {
   const { files, backup, target } = parts;
   /** The files that this call created. Cleanup removes only these. */
   const made: string[] = [];
   try {
-    for (const { name } of manifest.files) {
+    for (const { name } of listed.files) {
       // Record it first: a failed copy leaves a partial file.
       made.push(name);
       if (name !== VALUE_LIST_FILE) await files.copy(`${backup}/${name}`, `${target}/${name}`);
     }
     made.push("gyre.db-wal", "gyre.db-shm", VALUES_DIRECTORY);
-    if (manifest.values !== undefined) await copyValues(parts);
-    const fault = await repairIfDamaged(parts, `${target}/gyre.db`);
+    if (listed.values !== undefined) await copyValues(parts);
+    const fault = repairIfDamaged(parts, `${target}/gyre.db`);
     if (fault !== null) parts.onRepaired?.(fault);
+    const manifest = withIdsOfDatabase(parts, listed);
     const { afresh, isOnlyCopy } = markRestored(parts, manifest);
     // Otherwise a power cut could keep the name of the identity, and lose that of the database.
     await files.syncDirectory(target);
@@ -128,11 +133,26 @@ async function fill(parts: RestoreParts, manifest: Manifest): Promise<void> {
       made.push(name);
       files.write(`${target}/${name}`, encodeIdentity(identity));
     }
+    return manifest;
   } catch (error) {
     // Remove the identity first: a node would start empty on an identity without a database.
     for (const name of made.reverse()) await files.removeDirectory(`${target}/${name}`);
     throw error;
   }
+}
+
+/** The database has the ids too, under checksums, which a manifest of 0.8.0 or older lacks. */
+function withIdsOfDatabase(parts: RestoreParts, manifest: Manifest): Manifest {
+  const stored = fromMeta({ ...parts, path: parts.target }, "gyre.db", (meta) => ({
+    owner: meta.get(NODE_META),
+    clusterId: parts.clusterIdOf?.(meta),
+  }));
+  const nodeId = stored?.owner ? parseNodeId(utf8Decode(stored.owner)) : manifest.nodeId;
+  const clusterId = stored?.clusterId ?? manifest.clusterId;
+  if (nodeId !== manifest.nodeId || clusterId !== manifest.clusterId) {
+    parts.onRepaired?.(`an id in ${MANIFEST_FILE} differs from the database's`);
+  }
+  return { ...manifest, nodeId, clusterId };
 }
 
 /** Copies instead of linking: the backup must survive damage to the restored directory and operator mistakes. */
@@ -155,10 +175,10 @@ async function checkBackup({ files, backup }: RestoreParts): Promise<Manifest> {
       `Cannot restore ${backup}: it has no ${MANIFEST_FILE}. It is not a backup, or an unfinished one.`,
     );
   }
-  const manifest = attempt(`parse ${file}`, "", () => decodeManifest(bytes));
+  const manifest = attempt(`parse ${file}`, MANIFEST_REMEDY, () => decodeManifest(bytes));
   for await (const { where, what } of mismatchesOf(files, backup, manifest)) {
     throw new DataDirectoryError(
-      `Cannot restore ${backup}: ${where} does not match the manifest (${what}). Use another backup.`,
+      `Cannot restore ${backup}: ${where} does not match the manifest (${what}). Use another copy of this backup if there is one, or else another backup.`,
     );
   }
   return manifest;

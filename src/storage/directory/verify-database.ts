@@ -74,11 +74,36 @@ type Counter = { -readonly [Name in keyof DatabaseFigures]: number };
 
 /** Reads and verifies everything in a database without changing it. */
 export async function verifyDatabase(parts: VerifyDatabaseParts): Promise<DatabaseFigures> {
-  return await new Verification(parts).run();
+  const verification = new Verification(parts);
+  for (const { rowsDone, rowsTotal } of verification.slices()) {
+    await verification.checkFiles(parts.valueFault);
+    await parts.onProgress(rowsDone, rowsTotal);
+  }
+  return verification.figures;
 }
 
+/**
+ * The first sign that a row is damaged or missing, or null. It compares the rows with their checksums and their
+ * counters, and blocks meanwhile. Neither the structure nor the files of large values are checked.
+ */
+export function firstRowFault(database: SqliteDatabase, hasher: Hasher): string | null {
+  const faults: string[] = [];
+  const onFinding = ({ kind, where, what }: Finding): void => {
+    if (kind === "damage") faults.push(`${where}: ${what}`);
+  };
+  for (const _ of new Verification({ database, hasher, onFinding, structure: false }).slices()) {
+    if (faults.length > 0) break;
+  }
+  return faults[0] ?? null;
+}
+
+type VerificationParts = Omit<VerifyDatabaseParts, "onProgress" | "valueFault">;
+
+/** Yields after each slice of rows. */
+type Slices = Generator<{ readonly rowsDone: number; readonly rowsTotal: number }, void>;
+
 class Verification {
-  readonly #parts: VerifyDatabaseParts;
+  readonly #parts: VerificationParts;
   readonly #checksum: RowChecksum;
   readonly #figures: Counter = {
     rows: 0,
@@ -90,27 +115,31 @@ class Verification {
     sequence: 0,
     commits: 0,
   };
-  /** Large values of intact rows whose files have yet to be checked. */
+  /** The large values of the latest slice's intact rows. */
   #large: { readonly row: SqlRow; readonly sibling: Sibling }[] = [];
   /** False once a malformed row was found, because its length is unknown. */
   #isMeasured = true;
 
-  constructor(parts: VerifyDatabaseParts) {
+  constructor(parts: VerificationParts) {
     this.#parts = parts;
     this.#checksum = new RowChecksum(parts.hasher);
   }
 
-  async run(): Promise<DatabaseFigures> {
+  get figures(): DatabaseFigures {
+    return this.#figures;
+  }
+
+  *slices(): Slices {
     const { structure } = this.#parts;
-    if (!this.#guard("header", () => this.#header())) return this.#figures;
+    if (!this.#guard("header", () => this.#header())) return;
     if (structure) this.#guard("tree", () => this.#structure());
     const restored = this.#restoredTables();
     const indexed = this.#count("aside");
     const counts = [this.#counter("rows"), indexed, ...restored.map((table) => this.#count(table))];
     const total = counts.reduce((sum, count) => sum + count);
     for (const table of ["record", "aside", ...restored]) {
-      if (table.includes("aside")) await this.#sideRows(table, total);
-      else await this.#records(table, total);
+      if (table.includes("aside")) yield* this.#sideRows(table, total);
+      else yield* this.#records(table, total);
     }
     // No counter covers the side rows, but their index has an entry for each.
     const { asideRows } = this.#figures;
@@ -127,7 +156,14 @@ class Verification {
         this.#damage(where, what);
       });
     });
-    return this.#figures;
+  }
+
+  /** Checks the files of the latest slice. */
+  async checkFiles(valueFault: VerifyDatabaseParts["valueFault"]): Promise<void> {
+    for (const { row, sibling } of this.#large) {
+      const fault = await valueFault(sibling);
+      if (fault !== null) this.#damagedRow(row, fault);
+    }
   }
 
   /** Returns false if SQLite could not read any further. */
@@ -189,9 +225,9 @@ class Verification {
     return names;
   }
 
-  async #records(table: string, total: number): Promise<void> {
+  *#records(table: string, total: number): Slices {
     let last: { readonly namespace: number; readonly key: Uint8Array } | null = null;
-    await this.#walk(table, ["namespace", "key"], ["place", "sequence"], total, (row) => {
+    yield* this.#walk(table, ["namespace", "key"], ["place", "sequence"], total, (row) => {
       const key = row["key"] as Uint8Array;
       const namespace = row["namespace"] as number;
       const isLater: boolean =
@@ -202,24 +238,23 @@ class Verification {
     });
   }
 
-  async #sideRows(table: string, total: number): Promise<void> {
+  *#sideRows(table: string, total: number): Slices {
     const names = ["namespace", "key", "shelf"];
-    await this.#walk(table, names, ["place", "sequence", "note"], total, (row) => {
+    yield* this.#walk(table, names, ["place", "sequence", "note"], total, (row) => {
       this.#parts.onSideRow?.(row["shelf"] as string);
       this.#row(row, { sideTable: row["shelf"] as string, note: row["note"] as Uint8Array });
     });
   }
 
   /** Calls `visit` for each readable row. */
-  async #walk(
+  *#walk(
     table: string,
     names: readonly string[],
     columns: readonly string[],
     total: number,
     visit: (row: SqlRow) => void,
-  ): Promise<void> {
-    const { database, onProgress } = this.#parts;
-    const walk = new TableWalk(database, table, names, columns);
+  ): Slices {
+    const walk = new TableWalk(this.#parts.database, table, names, columns);
     const next = (): readonly SqlRow[] => {
       let rows: readonly SqlRow[] = [];
       this.#guard(table, () => {
@@ -235,18 +270,10 @@ class Verification {
           this.#damagedRow(row, "SQLite cannot parse it");
         } else visit(row);
       }
-      await this.#files();
       const { rows: own, asideRows, restoredRows } = this.#figures;
-      await onProgress(own + asideRows + restoredRows, total);
+      yield { rowsDone: own + asideRows + restoredRows, rowsTotal: total };
+      this.#large = [];
     }
-  }
-
-  async #files(): Promise<void> {
-    for (const { row, sibling } of this.#large) {
-      const fault = await this.#parts.valueFault(sibling);
-      if (fault !== null) this.#damagedRow(row, fault);
-    }
-    this.#large = [];
   }
 
   #tally(table: string, row: SqlRow): void {

@@ -123,6 +123,15 @@ export function verdictOf(findings: readonly Finding[]): Verdict["state"] {
   return findings.some(({ kind }) => kind === "unchecked") ? "unknown" : "sound";
 }
 
+/**
+ * False for damage that leaves a backup whole. The rows are read one by one, so a fault of the structure that has cost
+ * one has a finding of its own. The markers only repeat such faults, and one identity file is enough.
+ */
+export function mayAffectRows({ kind, where }: Finding): boolean {
+  const harmless = ["tree", "gyre.db.condemned", "gyre.db.disordered", ...IDENTITY_FILES];
+  return kind === "damage" && !harmless.includes(where);
+}
+
 /** Explains a file beside the database. */
 function leftBehind(
   { path, files }: VerifyParts,
@@ -162,7 +171,7 @@ function leftBehind(
   const next = isRefused
     ? "refuses it, because some of its rows are on no other node"
     : "moves it aside and begins with an empty one, which the other owners fill";
-  const what = `a running node found the database broken: if its check agrees, the next start ${next}`;
+  const what = `a running node found the database broken: if its check agrees, the next start ${next}, unless it can be repaired without losing a row`;
   return { kind: "damage", where: name, what };
 }
 

@@ -10,8 +10,8 @@ interface Parts extends Pick<Env, "logger" | "failStop"> {
 /**
  * Handles scans that hit a corrupt page. Nothing else would repair it: Merkle trees could not be built, anti-entropy
  * would never finish, and a rebuilding peer would get no response. So the process stops, as it does after a write to a
- * corrupt page, and the next start moves the file aside and rebuilds from peers. If the file is the only copy, the node
- * keeps serving what it can read.
+ * corrupt page, and the next start repairs the file, or moves it aside and rebuilds from peers. If the file is the only
+ * copy, the node keeps serving what it can read.
  */
 export class BrokenPages {
   readonly #parts: Parts;
@@ -61,9 +61,8 @@ export class BrokenPages {
       if (!this.#isLogged) {
         this.#parts.logger.error("database-broken", {
           reason: error.message,
-          consequence:
-            "this is the only copy: readable rows are served, lists and scans fail, and nothing repairs it",
-          advice: "make a copy of the directory, then restore the newest backup",
+          consequence: "this is the only copy: readable rows are served, but lists and scans fail",
+          advice: "restart the node, which repairs the database if no row is lost",
         });
       }
       this.#isLogged = true;

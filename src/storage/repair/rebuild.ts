@@ -2,7 +2,7 @@
  * Repairs damage that has lost no row, by copying the rows into a new database. Indexes, the free list and the pointer
  * map are made anew, and the old ones are never read: SQLite cannot even drop an index that has a broken page.
  */
-import type { SqliteDatabase } from "../../env/sqlite.ts";
+import { type SqliteDatabase, SqliteError } from "../../env/sqlite.ts";
 import { formatByTables } from "../tables/format-by-tables.ts";
 import { migrate, PAGE_BYTES, raiseFormat } from "../tables/schema.ts";
 import { repairLargeBodies } from "./large-body-columns.ts";
@@ -37,8 +37,8 @@ export function structureFault(database: SqliteDatabase): string | null {
 
 /**
  * Fills a new, empty database with the rows of the file `from`. It syncs nothing and commits in steps, so the result
- * is unusable after an error or a crash. The caller must verify the rows. REQUIRES: `from` has no restored rows, and
- * no other connection. @throws SqliteError
+ * is unusable after an error or a crash. The caller must verify the rows. REQUIRES: `from` has no other
+ * connection. @throws SqliteError
  */
 export function copyRows(database: SqliteDatabase, from: string): void {
   database.exec(`PRAGMA locking_mode=EXCLUSIVE;
@@ -56,8 +56,9 @@ export function copyRows(database: SqliteDatabase, from: string): void {
     // Sorting the keys once is much faster than inserting each at a random place.
     for (const { name } of indexes) database.exec(`DROP INDEX main.${name}`);
     database.exec("DELETE FROM main.counter");
-    for (const table of [...TABLES_WITH_BODIES, "meta", "counter"]) copyTable(database, table);
-    for (const table of TABLES_WITH_BODIES) {
+    const withBodies = [...TABLES_WITH_BODIES, ...createRestoredTables(database)];
+    for (const table of [...withBodies, "meta", "counter"]) copyTable(database, table);
+    for (const table of withBodies) {
       database.exec(`INSERT INTO main.large_body (sequence, place, body)
         SELECT row.sequence, row.place, CAST(large.body AS BLOB) ${largeBodiesOf(table, OLD)}`);
     }
@@ -65,6 +66,20 @@ export function copyRows(database: SqliteDatabase, from: string): void {
     for (const { sql } of indexes) database.exec(String(sql));
     repairLargeBodies(database);
   });
+}
+
+/** Creates the tables in which the old file keeps the rows of a restore (restored-tables.ts). Returns their names. */
+function createRestoredTables(database: SqliteDatabase): string[] {
+  const tables = database
+    .prepare(`SELECT name, sql FROM ${OLD}.sqlite_schema WHERE name GLOB 'restored_*'`)
+    .all();
+  for (const { name, sql } of tables) {
+    // Neither a counter nor an index would reveal that such a table has lost rows.
+    const fault = database.prepare(`PRAGMA ${OLD}.quick_check(${name})`).get()?.["quick_check"];
+    if (fault !== "ok") throw new SqliteError("corrupt", `the table ${name} is damaged`);
+    database.exec(String(sql));
+  }
+  return tables.map(({ name }) => String(name));
 }
 
 /** SQL that joins each `row` of a table in `main` with its `large` body in `schema`. */

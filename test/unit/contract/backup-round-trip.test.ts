@@ -6,13 +6,20 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { cpSync, existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createDataWorld } from "../../../runtimes/cli/data-world.ts";
-import { type DataWorld, restoreData, verifyData } from "../../../src/offline/data-tools.ts";
+import {
+  backupData,
+  type DataWorld,
+  requestDataRepair,
+  restoreData,
+  verifyData,
+} from "../../../src/offline/data-tools.ts";
 import { verifyNodeBackup } from "../../../src/offline/verify-node-backup.ts";
 import { QUARANTINE_SIDE_TABLE } from "../../../src/storage/contract/side-tables.ts";
 import { makeBackup } from "../../../src/storage/directory/backup.ts";
 import { DataDirectoryError } from "../../../src/storage/directory/data-directory-error.ts";
 import { decodeIdentity, encodeIdentity } from "../../../src/storage/directory/identity.ts";
 import { IDENTITY_FILES } from "../../../src/storage/directory/identity-file.ts";
+import { decodeManifest } from "../../../src/storage/directory/manifest.ts";
 import { readingAsync } from "../../../src/storage/directory/reading.ts";
 import { contentsOf, openTestDirectory } from "../../support/data-directories.ts";
 import { damagePage, PAGE_DAMAGE, pagesBySort } from "../../support/database-pages.ts";
@@ -32,6 +39,9 @@ const VITAL = [
   ...["meta leaf", "counter leaf", "schema"],
 ];
 const SIDE_ROWS = 40;
+const injected = (): never => {
+  throw new Error("injected");
+};
 const unseen = (): Promise<void> => Promise.resolve();
 
 describe.each((await sqliteDrivers()).map((driver) => ({ name: driver.name, driver })))(
@@ -88,7 +98,7 @@ describe.each((await sqliteDrivers()).map((driver) => ({ name: driver.name, driv
       return data;
     }
 
-    /** As a running node does, whose start may not have met the damage. A stopped node's backup checks more. */
+    /** As a running node does, whose start may not have met the damage. */
     async function backUpDamaged(damage: (file: string) => void): Promise<string> {
       const data = copyOfOriginal();
       const { nodeId, clusterId, boots } = decodeIdentity(readFileSync(`${data}/identity.json`));
@@ -158,6 +168,65 @@ describe.each((await sqliteDrivers()).map((driver) => ({ name: driver.name, driv
       });
     }
 
+    test.each(REDUNDANT)(`of a stopped node is made if a page "%s" is zeroed`, async (sort) => {
+      const data = copyOfOriginal();
+      damaging(sort, "zeroed")(`${data}/gyre.db`);
+      writeFileSync(`${data}/gyre.db.condemned`, "malformed");
+      writeFileSync(`${data}/identity.json`, "");
+      const target = `${data}-backup`;
+      await backupData(world, { data, target, withSecret: false }, unseen);
+      await expectAllServed(target);
+    });
+
+    test.each(REDUNDANT)(
+      `is not needed if a page "%s" is zeroed: a start keeps every key`,
+      async (sort) => {
+        const data = copyOfOriginal();
+        damaging(sort, "zeroed")(`${data}/gyre.db`);
+        await requestDataRepair(world, data);
+        const node = await SingleNode.start(driver, data);
+        try {
+          expect(node.errors).toEqual([]);
+          expect(await node.read(Object.keys(served))).toEqual(served);
+        } finally {
+          await node.stop();
+        }
+      },
+    );
+
+    test("is refused after any flipped bit in its manifest", async () => {
+      const bytes = readFileSync(`${await backUpDamaged(() => undefined)}/manifest.json`);
+      for (const [at, byte] of bytes.entries()) {
+        for (let bit = 0; bit < 8; bit++) {
+          const flipped = Uint8Array.from(bytes).fill(byte ^ (1 << bit), at, at + 1);
+          expect(() => decodeManifest(flipped)).toThrow();
+        }
+      }
+    });
+
+    test.each([
+      ["format", 1],
+      ["nodeId", "9".repeat(32)],
+      ["clusterId", "9".repeat(32)],
+    ])(
+      "restores with a damaged %s if its manifest has no checksum, as up to 0.8.0",
+      async (name, value) => {
+        const backup = await backUpDamaged(() => undefined);
+        const file = `${backup}/manifest.json`;
+        const fields = JSON.parse(readFileSync(file, "utf8"));
+        writeFileSync(file, `${JSON.stringify({ ...fields, [name]: value }, null, 2)}\n`);
+        expect((await verifyNodeBackup(world.files, backup)).findings).toMatchObject([
+          { kind: "damage", where: "manifest.json" },
+        ]);
+        const request = { backup, data: `${backup}-refused`, wholeCluster: true };
+        await expect(restoreData(world, request)).rejects.toThrow('remove its "check" line');
+        writeFileSync(file, readFileSync(file, "utf8").replace(/.*"check".*\n/, ""));
+        await expectAllServed(backup);
+        const identity = decodeIdentity(readFileSync(`${backup}-restored/identity.json`));
+        expect(identity).toMatchObject({ nodeId: fields.nodeId, clusterId: fields.clusterId });
+      },
+    );
+
     test("restores a body whose position is damaged, which no checksum covers", async () => {
       const backup = await backUpDamaged((file) =>
         execute(file, "UPDATE large_body SET place = place + 1"),
@@ -189,7 +258,7 @@ describe.each((await sqliteDrivers()).map((driver) => ({ name: driver.name, driv
       const backup = await backUpDamaged(() => undefined);
       const data = `${backup}-restored`;
       await restoreData(world, { backup, data, ...how });
-      damaging("record_place leaf", "zeroed")(`${data}/gyre.db`);
+      damaging("meta leaf", "zeroed")(`${data}/gyre.db`);
       expect(() => openTestDirectory(driver, data)).toThrow("on no other node");
       expect(existsSync(`${data}/gyre.db.damaged-1`)).toBe(false);
     });
@@ -206,8 +275,8 @@ describe.each((await sqliteDrivers()).map((driver) => ({ name: driver.name, driv
     }
 
     test.each([
-      ["record_place leaf", false],
-      ["record_place leaf", true],
+      ["meta leaf", false],
+      ["meta leaf", true],
       ["schema", true],
     ])(
       `that 0.7.0 has restored is not discarded for a damaged "%s" (whole cluster: %p)`,
@@ -235,7 +304,7 @@ describe.each((await sqliteDrivers()).map((driver) => ({ name: driver.name, driv
     test("whose repair fails leaves the target empty", async () => {
       const backup = await backUpDamaged(damaging("record_place leaf", "zeroed"));
       const data = `${backup}-restored`;
-      const files = { ...world.files, syncAsync: () => Promise.reject(new Error("injected")) };
+      const files = { ...world.files, sync: injected };
       const restored = restoreData({ ...world, files }, { backup, data, wholeCluster: true });
       await expect(restored).rejects.toThrow("injected");
       expect(world.files.list(data)).toEqual([]);

@@ -20,6 +20,7 @@ import {
   refuseSeveralMembers,
   writeMachine,
 } from "../../../src/offline/machine-directory.ts";
+import { decodeMachineManifest } from "../../../src/offline/machine-manifest.ts";
 import { decodeManifest, type Manifest } from "../../../src/storage/directory/manifest.ts";
 import { createFakePlatform } from "../../support/cli-platform.ts";
 import { openTestDirectory } from "../../support/data-directories.ts";
@@ -173,6 +174,11 @@ test("a backup holds every member, and a restore brings back the whole machine",
   expect(made).toMatchObject({ machine: "m-1", rows: 6, members: [{ rows: 1 }, {}, { rows: 3 }] });
   // It cannot be mistaken for the backup of a single node.
   expect(() => decodeManifest(readFileSync(`${backup}/manifest.json`))).toThrow("format is 3");
+  const text = readFileSync(`${backup}/manifest.json`, "utf8");
+  const altered = Buffer.from(text.replace('"label": "', '"label": "x'));
+  expect(() => decodeMachineManifest(altered)).toThrow("checksum");
+  const ofRelease8 = Buffer.from(text.replace(/.*"check".*\n/, ""));
+  expect(decodeMachineManifest(ofRelease8)).toEqual(decodeMachineManifest(Buffer.from(text)));
   expect(await gyre("restore", backup, "--data", restored)).toMatchObject({
     code: 0,
     out: expect.stringMatching(/machine m-1 as of .*, 6 rows[\s\S]*--cores 3/),

@@ -80,9 +80,9 @@ describe("a node's backup", () => {
     await backUp();
   });
 
-  test("needs space for large values only on another disk", async () => {
-    const idOf = (file: string) => (file.startsWith(backups) ? "other:1" : system.idOf(file));
-    const { backUp } = open({ ...withFree(() => databaseBytes + SPARED_BYTES), idOf });
+  test("needs space for large values if they cannot be linked, also on one device", async () => {
+    const canLink = () => Promise.resolve(false);
+    const { backUp } = open({ ...withFree(() => databaseBytes + SPARED_BYTES), canLink });
     await expect(backUp()).rejects.toThrow("the backup needs");
   });
 

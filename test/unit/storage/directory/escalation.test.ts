@@ -282,10 +282,15 @@ for (const driver of await sqliteDrivers()) {
     }
   });
 
+  test(`a header that forbids writes is repaired, with ${driver.name}`, () => {
+    fill(path);
+    change((bytes) => void bytes.writeUInt8(6, 18));
+    expect(run(readAll)[0]).toMatchObject({ event: "database-repaired" });
+  });
+
   describe(`damage that fails the start with a misleading error, with ${driver.name}`, () => {
     const damages: Readonly<Record<string, (bytes: Buffer) => void>> = {
       "the name of a column": (bytes) => void bytes.write("m", bytes.lastIndexOf("note BLOB")),
-      "the write version": (bytes) => void bytes.writeUInt8(6, 18),
       "the schema format": (bytes) => void bytes.writeUInt8(6, 47),
     };
     for (const [what, damage] of Object.entries(damages)) {
