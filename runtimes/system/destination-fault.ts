@@ -2,6 +2,7 @@
 import { accessSync, constants, mkdtempSync, readFileSync, rmdirSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import process from "node:process";
+import { missingDiskOf } from "./missing-disk.ts";
 import { isInPrivateTmp } from "./private-tmp.ts";
 
 /** Implements `Files.destinationFault`. */
@@ -10,6 +11,13 @@ export function destinationFault(path: string): string | null {
     return (
       "it is in a private temporary directory, which systemd deletes when the service stops (PrivateTmp). " +
       `Choose a directory outside /tmp and /var/tmp. ${requirements()}`
+    );
+  }
+  const disk = missingDiskOf(path);
+  if (disk !== undefined) {
+    return (
+      `${disk.file} expects a disk at ${disk.point}, and none is mounted there. ` +
+      "Mount it. If that disk is no longer used, remove it from that file"
     );
   }
   switch (writeErrorCode(path)) {

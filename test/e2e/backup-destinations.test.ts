@@ -22,11 +22,13 @@ mount -t tmpfs -o ro none read-only
 for disk in data new-disk flaky; do mount -t tmpfs none $disk; install -d -m 0700 -o 1 $disk/lost+found; done
 install -d -m 0700 -o 1 foreign begun/points
 ln -s private/missing backups; ln -s "$PWD/private/inner" link; ln -s loop loop; touch file
+mkdir absent; echo "/dev/sdz $PWD/absent ext4 nofail 0 2" > fstab; mount --bind fstab /etc/fstab
 echo mounted; read -r line`;
 const AS_JOURNAL = 'JOURNAL_STREAM=$(stat -L -c %d:%i /proc/self/fd/2) exec "$@"';
 const REMEDY = "root \\(uid 0\\) must own.*ReadWritePaths";
 const DELETED = new RegExp(`^<3>.*private temporary.*${REMEDY}`, "m");
 const READ_ONLY = new RegExp(`^<3>.*read-only file system.*${REMEDY}`, "m");
+const UNMOUNTED = /^<3>.*\/etc\/fstab expects a disk at .*\/absent, and none is mounted/m;
 const DENIED = new RegExp(`^<3>.*permission denied.*${REMEDY}`, "m");
 
 let enter: string[];
@@ -101,6 +103,8 @@ describe.skipIf(lackOf("root") !== null)("in a service's mount namespace", () =>
     ["backup --cluster read-only/a/b --every 1s", 2, READ_ONLY],
     ["backup --cluster foreign/a", 1, DENIED],
     ["backup --cluster begun --every 1s", 2, DENIED],
+    ["backup --cluster absent/monday", 1, UNMOUNTED],
+    ["backup --cluster absent/gyre --incremental", 1, UNMOUNTED],
     ["backup --cluster file --every 1s", 2, /not a directory/],
     ["backup --cluster loop --every 1s", 2, /symbolic links/],
   ])("gyre %s is refused", async (line, code, output) => {

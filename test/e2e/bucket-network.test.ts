@@ -86,7 +86,7 @@ describe.each([...RUNTIMES])("on %s", (runtime) => {
 
   test("the bucket is reached through the proxy, unless NO_PROXY names it", async () => {
     [swallows, tunnels.length] = [() => false, 0];
-    await gyre(0, backup);
+    await gyre(0, [...backup, "--new-repository"]);
     expect(new Set(tunnels.splice(0))).toEqual(new Set([`127.0.0.1:${portOf(bucket)}`]));
     await gyre(0, ["verify", place], { NO_PROXY: "127.0.0.0/8" });
     expect(tunnels).toEqual([]);

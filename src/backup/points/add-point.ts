@@ -2,7 +2,7 @@
 
 import { counted } from "../../core/base/counted.ts";
 import type { BackupPositions, MemberPositions } from "../../core/records/backup-entry.ts";
-import { CliError } from "../../program/platform/errors.ts";
+import { CliError, usageError } from "../../program/platform/errors.ts";
 import { isoTime } from "../../program/text/output.ts";
 import { type Progress, startProgress } from "../../program/text/progress.ts";
 import { type Namespace, withGaps } from "../cluster/backup-files.ts";
@@ -10,7 +10,7 @@ import type { Catalog, Session } from "../cluster/backup-session.ts";
 import { CompleteReads, readPositions } from "../cluster/complete-reads.ts";
 import { findParent, type Past, refuseOtherCluster } from "../repository/find-parent.ts";
 import { newPointId, type Point } from "../repository/point.ts";
-import type { Repository } from "../repository/repository.ts";
+import { type Repository, VANISHED_ADVICE } from "../repository/repository.ts";
 import { type PointSource, takePoint } from "../repository/take-point.ts";
 import { PointWriter } from "./point-writer.ts";
 
@@ -18,6 +18,8 @@ export interface PointOptions {
   readonly recipients: readonly string[];
   readonly allowsGaps: boolean;
   readonly isFull: boolean;
+  /** `--new-repository`: this point is the first there, although the cluster may have been backed up before. */
+  readonly beginsRepository: boolean;
 }
 
 export interface AddedPoint {
@@ -44,7 +46,9 @@ export async function addPoint(
   const isEmpty = past.idAfterMs === 0;
   const isNewRepository = isEmpty && owner === undefined;
   if (isNewRepository) repository.refuseIfVanished();
-  if (isEmpty) await warnIfBackedUpBefore(session, repository, catalog);
+  if (options.beginsRepository) {
+    if (!isEmpty) throw alreadyBegun(repository);
+  } else if (isEmpty) refuseIfBackedUpBefore(repository, catalog);
   if (owner === undefined) await repository.mark(catalog.clusterId);
   const source = new ClusterSource(session, reads, repository, past, options);
   try {
@@ -80,16 +84,22 @@ function isAmong(namespaces: readonly Namespace[]): (one: Pick<Namespace, "id">)
   return ({ id }) => ids.has(id);
 }
 
-/** A single run cannot tell a vanished repository from a new one, but the cluster knows of earlier backups. */
-async function warnIfBackedUpBefore(
-  { platform }: Session,
-  { store }: Repository,
-  { lastBackupMs }: Catalog,
-): Promise<void> {
+/**
+ * A single run cannot tell a vanished repository from a new one, but the cluster knows of earlier backups. The refusal
+ * writes nothing, so every later run fails too. It is no usage error, because a schedule must outlast a missing disk.
+ */
+function refuseIfBackedUpBefore({ store }: Repository, { lastBackupMs }: Catalog): void {
   if (!lastBackupMs) return;
-  await platform.stderr.write(
-    `warning: ${store.name} holds no restore point, although the cluster was backed up at ${isoTime(lastBackupMs)}. ` +
-      "If that backup went here, the repository has vanished: is its disk still mounted?\n",
+  throw new CliError(
+    `No restore point was added, because ${store.name} holds none, although the cluster was backed up at ${isoTime(lastBackupMs)}. ` +
+      `If that backup went here, the repository has vanished. ${VANISHED_ADVICE}`,
+  );
+}
+
+/** A job that kept the flag would again succeed without its disk. */
+function alreadyBegun({ store }: Repository): CliError {
+  return usageError(
+    `${store.name} already holds restore points. Nothing was changed. Leave out --new-repository, which is only for the first`,
   );
 }
 

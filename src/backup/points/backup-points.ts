@@ -27,6 +27,7 @@ const EVERY_MAX_MS = 24 * 86_400_000;
 interface PointFlags extends SessionFlags {
   readonly "allow-gaps"?: boolean | undefined;
   readonly full?: boolean | undefined;
+  readonly "new-repository"?: boolean | undefined;
   readonly every?: string | undefined;
   readonly keep?: string | undefined;
   readonly "encrypt-to"?: string | undefined;
@@ -50,9 +51,10 @@ export async function backupPoints(
   if ((everyMs ?? 0) > EVERY_MAX_MS) throw usageError("Cannot use --every above 24d");
   const keepMs = parseKeep(flags.keep);
   const isFull = flags.full === true;
-  if (isFull && everyMs !== undefined) {
+  const beginsRepository = flags["new-repository"] === true;
+  if ((isFull || beginsRepository) && everyMs !== undefined) {
     throw usageError(
-      "--full does not go with --every. Run it once beside the schedule, which then builds on its point",
+      `${isFull ? "--full" : "--new-repository"} does not go with --every. Run it once beside the schedule, which then builds on its point`,
     );
   }
   const recipients = await parseRecipients(flags["encrypt-to"]);
@@ -74,6 +76,7 @@ export async function backupPoints(
       recipients,
       allowsGaps,
       isFull,
+      beginsRepository,
       intervalMs: everyMs ?? intervalMs,
     };
     if (everyMs === undefined) return await runOnce(platform, job);

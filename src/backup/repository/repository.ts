@@ -37,6 +37,9 @@ const MARKER = z.object({
   cluster: z.string(),
 });
 
+export const VANISHED_ADVICE =
+  "Is its disk still mounted? To begin a new repository there, run the backup once with --new-repository, and without --every";
+
 /** An object is missing or altered. */
 export class DamagedObjectError extends CliError {}
 
@@ -113,7 +116,7 @@ export class Repository {
     if (!this.#hasExisted) return;
     throw new CliError(
       `No restore point was added, because the repository ${this.store.name} has vanished: its ${REPOSITORY_FILE} is gone. ` +
-        "Is its disk still mounted? To begin a new repository there, start the command again",
+        VANISHED_ADVICE,
     );
   }
 

@@ -29,6 +29,9 @@ const POINT_ARGS = {
     "With --cluster: keep a repository of restore points there, and add one",
   ),
   full: booleanFlag("Add a full restore point, which needs no earlier one"),
+  "new-repository": booleanFlag(
+    "Begin a repository for a cluster that has been backed up before. Only for its first point",
+  ),
   every: valueFlag("TIME", "Keep running, and add a restore point this often, as in 15m"),
   keep: valueFlag(
     "TIME",

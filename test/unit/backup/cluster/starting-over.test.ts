@@ -4,7 +4,7 @@ import { STARTING_OVER } from "../../../../src/core/records/backup-entry.ts";
 import type { FakeServer } from "../../../support/cli-platform.ts";
 import { FakeS3 } from "../../../support/fake-s3.ts";
 import { LiveCluster } from "../../../support/live-cluster.ts";
-import { BACKUP, machine, PLACE } from "../points/point-commands.ts";
+import { FIRST_BACKUP, machine, PLACE } from "../points/point-commands.ts";
 import { cli, contents, ok, succeeds } from "./live-commands.ts";
 
 const KEYS = 10;
@@ -49,7 +49,7 @@ test("a backup that has started over resumes in ring order", async () => {
 
 test("a restore point that has started over holds each key once", async () => {
   const s3 = new FakeS3();
-  await succeeds(machine(cluster, s3, givingUpAfter(2)), ...BACKUP);
+  await succeeds(machine(cluster, s3, givingUpAfter(2)), ...FIRST_BACKUP);
   const scope = ["--namespace", "default", "--into", "copy", "--json"];
   const run = await succeeds(machine(cluster, s3), "restore", PLACE, ...scope);
   expect(JSON.parse(run.outText()).keys).toBe(KEYS);

@@ -10,6 +10,8 @@ import { cli, succeeds } from "../cluster/live-commands.ts";
 
 export const PLACE = "s3://bucket/p";
 export const BACKUP: readonly string[] = ["backup", "--cluster", PLACE, "--retry-seconds", "0"];
+/** The first point of a repository, for a cluster that may have others. */
+export const FIRST_BACKUP: readonly string[] = [...BACKUP, "--new-repository"];
 const driver = await systemDriver();
 /** Each machine has it in key.txt. */
 export const identity: string = await generateIdentity();

@@ -7,7 +7,16 @@ import { FakeS3, s3Error } from "../../../support/fake-s3.ts";
 import { LiveCluster } from "../../../support/live-cluster.ts";
 import { DAY_MS } from "../../../support/made-up-points.ts";
 import { ok, succeeds } from "../cluster/live-commands.ts";
-import { BACKUP, fails, json, machine, PLACE, pruneTomorrow, recipient } from "./point-commands.ts";
+import {
+  BACKUP,
+  FIRST_BACKUP,
+  fails,
+  json,
+  machine,
+  PLACE,
+  pruneTomorrow,
+  recipient,
+} from "./point-commands.ts";
 
 setDefaultTimeout(120_000);
 
@@ -22,7 +31,8 @@ const names = ({ objects }: FakeS3, part: string): string[] =>
 
 async function chain(length: number): Promise<{ s3: FakeS3; ids: string[] }> {
   const [s3, ids] = [new FakeS3(), [] as string[]];
-  while (ids.length < length) ids.push((await json(source, s3, ...BACKUP)).id);
+  while (ids.length < length)
+    ids.push((await json(source, s3, ...(ids.length === 0 ? FIRST_BACKUP : BACKUP))).id);
   return { s3, ids };
 }
 
@@ -46,7 +56,7 @@ test.each<[string, string, (bytes: Uint8Array) => Uint8Array]>([
 test("a backup to a directory does not build on a part that is cut", async () => {
   const run = machine(source, new FakeS3());
   const backup = ["backup", "--cluster", "points", "--incremental"];
-  await succeeds(run, ...backup);
+  await succeeds(run, ...backup, "--new-repository");
   const [part = ""] = [...run.stored.keys()].filter((name) => name.includes(".000001."));
   run.stored.set(part, new Uint8Array(0));
   expect((await succeeds(run, ...backup)).outText()).toContain("it has 0 bytes instead of");
@@ -118,11 +128,11 @@ test("prune counts back from the cluster's clock if that is the earliest", async
 });
 
 test("a schedule does not create its repository again", async () => {
-  const s3 = new FakeS3();
+  const { s3 } = await chain(1);
   const run = machine(source, s3);
   let looks = 0;
   s3.intercept = ({ method, url }, serve) => {
-    if (names(s3, "/points/").length > 0 && url.endsWith("/repository.json")) s3.objects.clear();
+    if (names(s3, "/points/").length > 1 && url.endsWith("/repository.json")) s3.objects.clear();
     if (method === "GET" && url.endsWith("/repository.json") && ++looks === 4) stop(run);
     return serve();
   };
@@ -137,16 +147,8 @@ test("a point is not finished in a repository that has vanished meanwhile", asyn
     if (url.includes(".000001.")) s3.objects.clear();
     return serve();
   };
-  await fails(machine(source, s3), 1, "has vanished", ...BACKUP);
+  await fails(machine(source, s3), 1, "has vanished", ...FIRST_BACKUP);
   expect(s3.objects.size).toBe(0);
-});
-
-test("a single run warns when it creates a repository for a cluster that has had backups", async () => {
-  const { s3 } = await chain(1);
-  expect((await succeeds(machine(source, s3), ...BACKUP)).errText()).not.toContain("warning");
-  const run = await succeeds(machine(source, new FakeS3()), ...BACKUP);
-  expect(run.errText()).toContain("although the cluster was backed up at");
-  expect(run.outText()).toContain("a new repository");
 });
 
 test("a full bucket names pruning, and keeps no part of the failed attempt", async () => {
@@ -165,14 +167,14 @@ test("the parts stay if the manifest may have been stored", async () => {
     const response = serve();
     return method === "PUT" && url.includes("/points/") ? s3Error(500, "InternalError") : response;
   };
-  await fails(machine(source, s3), 3, "InternalError", ...BACKUP);
+  await fails(machine(source, s3), 3, "InternalError", ...FIRST_BACKUP);
   expect(await json(source, s3, "verify", PLACE)).toMatchObject({ sound: true, points: 1 });
 });
 
 test("verify fails if the key does not open the newest or the chosen point", async () => {
   const s3 = new FakeS3();
   const verify = ["verify", PLACE, "--identity-file", "key.txt"];
-  const old = await json(source, s3, ...BACKUP, "--encrypt-to", recipient);
+  const old = await json(source, s3, ...FIRST_BACKUP, "--encrypt-to", recipient);
   const other = await identityToRecipient(await generateIdentity());
   const { id } = await json(source, s3, ...BACKUP, "--encrypt-to", other);
   await fails(machine(source, s3), 1, `key.txt cannot restore ${id}`, ...verify);
@@ -201,7 +203,7 @@ test("an archived generation blocks only its own points", async () => {
 
 test("unreadable manifests do not let a backup drop the encryption", async () => {
   const s3 = new FakeS3();
-  await json(source, s3, ...BACKUP, "--encrypt-to", recipient);
+  await json(source, s3, ...FIRST_BACKUP, "--encrypt-to", recipient);
   s3.intercept = ({ url }, serve) =>
     url.includes("/points/") ? s3Error(403, "InvalidObjectState") : serve();
   await fails(machine(source, s3), 2, "is encrypted", ...BACKUP);

@@ -384,7 +384,7 @@ test("--every ends on another cluster's repository, also if its first run failed
 test("a directory is a repository only with one of its flags, and never both kinds of backup", async () => {
   const run = machine(await start("home"), new FakeS3());
   await succeeds(run, "backup", "--cluster", "plain");
-  await succeeds(run, "backup", "--cluster", "points", "--incremental");
+  await succeeds(run, "backup", "--cluster", "points", "--new-repository");
   await succeeds(run, "verify", "points");
   await fails(run, 2, "To add one, give --incremental", "backup", "--cluster", "points");
   await fails(run, 2, "a directory of its own", "backup", "--cluster", "plain", "--keep", "1d");
