@@ -82,7 +82,10 @@ function nextTurn(): Promise<void> {
 
 async function createToken(node: GyreNode): Promise<string> {
   const authorization = `Bearer ${sealFirstToken(systemCrypto, SECRET, Date.now())}`;
-  const body = JSON.stringify({ grants: [{ allow: ["read"], namespace: "default", prefix: "k" }] });
+  const body = JSON.stringify({
+    grants: [{ allow: ["read"], namespace: "default", prefix: "k" }],
+    allowPartialPrefix: true,
+  });
   const headers = { authorization, "content-length": String(body.length) };
   const response = await node.fetch(
     new Request(`${ORIGIN}/v1/tokens`, { method: "POST", headers, body }),

@@ -1,7 +1,8 @@
 /** `gyre token create | list | revoke`, on top of `/v1/tokens`. */
 
+import type { GyreClient } from "../../client/client.ts";
+import { GyreError } from "../../client/contract/errors.ts";
 import { CLUSTER_RIGHTS } from "../../core/access/permit.ts";
-import { isPartialPrefix } from "../../core/base/partial-prefix.ts";
 import type { Api } from "../../http/openapi/api.ts";
 import { EXIT, usageError } from "../../program/platform/errors.ts";
 import { connectAsAdmin } from "../../program/remote/admin-key.ts";
@@ -13,6 +14,7 @@ import { tokenTable } from "../../program/text/token-table.ts";
 import { operand, optionalOperand, valueFlag } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
 import { ADMIN_ARGS, JSON_ARG } from "../kit/flags.ts";
+import { PARTIAL_PREFIX_ARG, refusePartialPrefix } from "../kit/partial-prefix.ts";
 
 type GrantView = Api<"CreatedToken">["grants"][number];
 type NotEnforcing = Pick<Api<"RevokedToken">, "away" | "tooOld" | "openAnyway">;
@@ -29,6 +31,7 @@ export const tokenCreateCommand = makeCommand({
       alias: "n",
     },
     prefix: valueFlag("TEXT", "Only keys with this prefix"),
+    ...PARTIAL_PREFIX_ARG,
     allow: valueFlag(
       "RIGHT,...",
       `Any of read, list, write (includes delete), or of the cluster-wide metrics, backup, admin (default: ${KEY_RIGHTS})`,
@@ -48,24 +51,15 @@ export const tokenCreateCommand = makeCommand({
   run: async (args, platform) => {
     const expiry = parseExpires(args.expires);
     const grants = grantsOf(args.allow, args.namespace, args.prefix);
-    const name = args.name ?? "";
+    refusePartialPrefix(args);
+    const body = { name: args.name ?? "", grants, expires: expiry?.unixSeconds };
     const client = await connectAsAdmin(platform, args);
     await checkNodeVersion(client);
-    const response = await client.send({
-      method: "POST",
-      target: "/v1/tokens",
-      headers: { "content-type": "application/json" },
-      body: JSON.stringify({ name, grants, expires: expiry?.unixSeconds }),
-      // A retry could leave a second token whose secret is lost.
-      repeatable: false,
-      accept: [201],
-    });
-    const created = jsonOf<Api<"CreatedToken">>(response);
+    const create = args["allow-partial-prefix"] === true ? createWithPartialPrefix : createToken;
+    const created = await create(client, body);
     if (args.json === true) await printJson(platform, created);
     else await platform.stdout.write(`${created.token}\n`);
-    await platform.stderr.write(
-      [expiry?.note ?? "", prefixNote(args.prefix), ...createdNotes(created)].join(""),
-    );
+    await platform.stderr.write([expiry?.note ?? "", ...createdNotes(created)].join(""));
     return EXIT.done;
   },
 });
@@ -93,9 +87,32 @@ function grantsOf(
     .map((namespace) => ({ allow: rights, namespace, ...(prefix !== undefined && { prefix }) }));
 }
 
-function prefixNote(prefix: string | undefined): string {
-  if (prefix === undefined || !isPartialPrefix(prefix)) return "";
-  return `The prefix ${prefix} also matches ${prefix}0: to avoid that, end it with a separator, such as ${prefix}/\n`;
+async function createToken(client: GyreClient, body: object): Promise<Api<"CreatedToken">> {
+  const response = await client.send({
+    method: "POST",
+    target: "/v1/tokens",
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify(body),
+    // A retry could leave a second token whose secret is lost.
+    repeatable: false,
+    accept: [201],
+  });
+  return jsonOf<Api<"CreatedToken">>(response);
+}
+
+async function createWithPartialPrefix(
+  client: GyreClient,
+  body: object,
+): Promise<Api<"CreatedToken">> {
+  try {
+    return await createToken(client, { ...body, allowPartialPrefix: true });
+  } catch (error) {
+    // A node of 0.8.0 refuses the field before it creates anything, and accepts every prefix without it.
+    const isUnknownField =
+      error instanceof GyreError && error.message.includes('Unknown field "allowPartialPrefix"');
+    if (!isUnknownField) throw error;
+    return await createToken(client, body);
+  }
 }
 
 function createdNotes(created: Api<"CreatedToken">): string[] {

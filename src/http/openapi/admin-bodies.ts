@@ -121,7 +121,7 @@ export function grant() {
       .string(wantPrefix)
       .refine((text) => text.isWellFormed() && utf8Length(text) <= KEY_BYTES_MAX, wantPrefix)
       .exactOptional()
-      .describe("Restricts the grant to keys with this prefix."),
+      .describe("Restricts the grant to keys with this prefix. Never empty: omit it for all keys."),
   })
     .refine(
       ({ allow, ...scope }) =>
@@ -149,6 +149,11 @@ export function tokenBody() {
       .nullable()
       .default(null)
       .describe("Unix seconds; null for never."),
+    allowPartialPrefix: flag()
+      .exactOptional()
+      .describe(
+        "Accept a prefix that ends in a letter or digit, although user:4 also opens user:42.",
+      ),
   });
 }
 

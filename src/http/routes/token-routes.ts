@@ -12,6 +12,7 @@ import type { Grant } from "../../core/access/permit.ts";
 import { utf8Encode } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { TOKENS_MAX } from "../../core/base/limits.ts";
+import { isPartialPrefix } from "../../core/base/partial-prefix.ts";
 import { notFormed } from "../../service/refusal.ts";
 import type { HttpDeps } from "../message/deps.ts";
 import { type HttpRequest, jsonResponse } from "../message/http-request.ts";
@@ -89,6 +90,9 @@ async function create(deps: HttpDeps, req: HttpRequest, { note }: AdminSteps): P
   if (body.expires !== null && expiresAtMs <= env.clock.wallMs()) {
     throw badRequest('Cannot read "expires": want a time in the future');
   }
+  for (const [index, { prefix }] of body.grants.entries()) {
+    refuseWidePrefix(`grants[${index}].prefix`, prefix, body.allowPartialPrefix === true);
+  }
   const { name } = body;
   const grants = body.grants.map(({ allow, namespace = null, prefix = "" }) => ({
     allow,
@@ -118,6 +122,21 @@ async function create(deps: HttpDeps, req: HttpRequest, { note }: AdminSteps): P
     isFirst,
     ...unreachedJson(deps, unreached),
   } satisfies Api<"CreatedToken">);
+}
+
+/** Refuses a prefix that probably opens more keys than its author meant. @throws HttpProblem 400 */
+function refuseWidePrefix(field: string, prefix: string | undefined, allowsPartial: boolean): void {
+  if (prefix === "") {
+    throw badRequest(
+      `Cannot use an empty "${field}": it opens every key of the namespace. If you mean that, omit the field`,
+    );
+  }
+  if (prefix !== undefined && isPartialPrefix(prefix) && !allowsPartial) {
+    throw badRequest(
+      `Cannot use "${field}": it ends in a letter or digit, and user:4 also opens user:42. ` +
+        `End it with your keys' separator, or add "allowPartialPrefix": true`,
+    );
+  }
 }
 
 async function revoke(deps: HttpDeps, req: HttpRequest, { note }: AdminSteps): Promise<Response> {

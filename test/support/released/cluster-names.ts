@@ -107,7 +107,7 @@ async function administer(recorder: Recorder): Promise<void> {
   await recorder.send("GET /v1/namespaces");
   await recorder.send("DELETE /v1/namespaces/shop");
   const created = await recorder.send<{ id: string }>("POST /v1/tokens", {
-    grants: [{ allow: ["read"], namespace: "default", prefix: "a" }],
+    grants: [{ allow: ["read"], namespace: "default", prefix: "a:" }],
   });
   await recorder.send("GET /v1/tokens");
   await recorder.send(`DELETE /v1/tokens/${created?.id}`);

@@ -163,7 +163,7 @@ export async function writeTokens(
   const readAll = { allow: ["read", "list"], namespace: "*" };
   const expired = await create("expired", readAll, now + 2);
   const valid = await create("valid", readAll, now + TEN_YEARS_SECONDS);
-  const prefixed = await create("prefix", { allow: ["read"], namespace: "default", prefix: "te" });
+  const prefixed = await create("prefix", { allow: ["read"], namespace: "default", prefix: "te:" });
   const metrics = await create("metrics", { allow: ["metrics"] });
   const revoked = await create("revoked", readAll);
   await writer.send(`/v1/tokens/${revoked.id}`, 200, { method: "DELETE" });
@@ -173,7 +173,7 @@ export async function writeTokens(
     { name: "valid", token: valid.token, path: text, status: 200 },
     { name: "valid", token: valid.token, path: "/v1/keys/shop", status: 200 },
     { name: "valid", token: valid.token, path: "/v1/tokens", status: 403 },
-    { name: "prefix", token: prefixed.token, path: text, status: 200 },
+    { name: "prefix", token: prefixed.token, path: "/v1/kv/default/te:missing", status: 404 },
     { name: "prefix", token: prefixed.token, path: "/v1/kv/default/inline", status: 403 },
     { name: "prefix", token: prefixed.token, path: "/v1/kv/shop/text", status: 403 },
     { name: "metrics", token: metrics.token, path: "/metrics", status: 200 },

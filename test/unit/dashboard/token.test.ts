@@ -142,6 +142,21 @@ describe.skipIf(lacksBrowser)("the dashboard of a closed cluster", () => {
     await user.seeRows(["cart:"]);
   });
 
+  test("creates a token with a partial prefix only when that is allowed", async () => {
+    await openClosed("/#/tokens");
+    await enter(tokenFor(ADMIN));
+    await user.button("New token");
+    await user.click("[name=read0]");
+    await user.submit("dialog", { prefix0: "user:1" });
+    await user.see("dialog .error", "would also open the key user:12");
+    await user.click("[name=allowPartialPrefix]");
+    await user.submit("dialog");
+    await user.see("#secret");
+    await user.button("Close");
+    await user.button("Close anyway");
+    await user.see("#tokens", "read in default, prefix user:1");
+  });
+
   test("creates a token with the chosen grants, and revokes it", async () => {
     await openClosed("/#/tokens");
     await enter(tokenFor(ADMIN));

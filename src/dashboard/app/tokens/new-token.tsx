@@ -1,5 +1,6 @@
 import { useState } from "preact/hooks";
 import { ALL_NAMESPACES, CLUSTER_RIGHTS, KEY_RIGHTS } from "../../../core/access/permit.ts";
+import { isPartialPrefix } from "../../../core/base/partial-prefix.ts";
 import type { Api } from "../../../http/openapi/api.ts";
 import { sendJson } from "../kit/api.ts";
 import type { GrantJson, Namespace } from "../kit/catalog.ts";
@@ -20,9 +21,15 @@ function grantsOf(field: Fields, rows: readonly number[]): GrantJson[] {
   }));
   if (ofKeys.some(({ allow, prefix }) => allow.length === 0 && prefix !== ""))
     throw new Error("Choose read, list or write for each prefix.");
-  const grants = [...ofKeys, { allow: CLUSTER_RIGHTS.filter(field) }].filter(
-    ({ allow }) => allow.length > 0,
-  );
+  const partial = ofKeys.find(({ prefix }) => isPartialPrefix(prefix))?.prefix;
+  if (partial !== undefined && !field("allowPartialPrefix"))
+    throw new Error(
+      `The prefix ${partial} would also open the key ${partial}2. End it with your keys' separator, or allow partial prefixes.`,
+    );
+  const grants = [
+    ...ofKeys.map(({ prefix, ...grant }) => (prefix === "" ? grant : { ...grant, prefix })),
+    { allow: CLUSTER_RIGHTS.filter(field) },
+  ].filter(({ allow }) => allow.length > 0);
   if (grants.length === 0) throw new Error("Choose at least one permission.");
   return grants;
 }
@@ -32,7 +39,12 @@ export function NewToken({ namespaces, reload }: Props) {
   const submit = async (field: Fields): Promise<void> => {
     const days = Number(field("days"));
     const expires = days === 0 ? null : Math.ceil(Date.now() / 1000 + days * 86_400);
-    const body = { name: field("name"), grants: grantsOf(field, rows), expires };
+    const body = {
+      name: field("name"),
+      grants: grantsOf(field, rows),
+      expires,
+      ...(field("allowPartialPrefix") !== "" && { allowPartialPrefix: true }),
+    };
     const created = await sendJson<Api<"CreatedToken">>("POST", "/v1/tokens", body).finally(reload);
     openDialog(
       <Dialog title="The new token" onlyCopyOf="the token">
@@ -63,6 +75,12 @@ export function NewToken({ namespaces, reload }: Props) {
       <button type="button" onClick={() => setRows([...rows, rows.length])}>
         Add a namespace or prefix
       </button>
+      <div class="row">
+        <label>
+          <input type="checkbox" name="allowPartialPrefix" />
+          Allow partial prefixes, although user:4 also opens user:42
+        </label>
+      </div>
       <fieldset class="row">
         <legend>Whole cluster</legend>
         <label>

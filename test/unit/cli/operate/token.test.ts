@@ -32,8 +32,7 @@ describe("gyre token", () => {
 
     platform.stored.set("admin", new TextEncoder().encode(`${admin}\n`));
     const web = ["token", "create", "web", "--namespace", "default", "--prefix", "user:1"];
-    expect(await platform.run(...web, "--token-file", "admin")).toBe(0);
-    expect(platform.errText()).toContain("user:10");
+    expect(await platform.run(...web, "--allow-partial-prefix", "--token-file", "admin")).toBe(0);
 
     const token = lastLine(platform.outText());
     const asWeb = Object.assign(platform, { environment: { GYRE_TOKEN: token } });
@@ -41,6 +40,29 @@ describe("gyre token", () => {
     expect(await asWeb.run("put", "user:2", "hello")).toBe(1);
     expect(lastLine(asWeb.errText())).toContain("does not allow `write` for this key");
     expect(asWeb.errText()).not.toContain(token.slice(22));
+  });
+
+  test("creates a token with a partial prefix at a node of 0.8.0, which lacks the field", async () => {
+    const { world, platform } = await closedCluster();
+    const server = serverOf(world);
+    platform.servers.set("http://127.0.0.1:7070", async (request) => {
+      if (request.method !== "POST") return await server(request);
+      const body = JSON.parse(new TextDecoder().decode(request.body)) as object;
+      if ("allowPartialPrefix" in body) {
+        const detail =
+          'Unknown field "allowPartialPrefix": want a JSON object { name, grants, expires }';
+        const headers = { "content-type": "application/problem+json" };
+        return Response.json(
+          { status: 400, code: "bad_request", detail, type: "/docs#bad_request" },
+          { status: 400, headers },
+        );
+      }
+      const accepted = JSON.stringify({ ...body, allowPartialPrefix: true });
+      return await server({ ...request, body: new TextEncoder().encode(accepted) });
+    });
+    const partial = ["-n", "default", "--prefix", "user:1", "--allow-partial-prefix"];
+    expect(await platform.run("token", "create", ...partial, ...WITH_SECRET)).toBe(0);
+    expect(world.access.all().map(({ grants }) => grants?.[0]?.prefix)).toEqual(["user:1"]);
   });
 
   test("finds the secret in the data directory of a node, and in that of gyre dev", async () => {
@@ -80,6 +102,9 @@ describe("gyre token", () => {
     const wrong: readonly (readonly [string[], string])[] = [
       [["create", "web"], "Missing --namespace"],
       [["create", "web", "--allow", "admin", "-n", "a"], "--allow admin with --namespace"],
+      [["create", "web", "-n", "a", "--prefix", "user:1"], "or add --allow-partial-prefix"],
+      [["create", "web", "-n", "a", "--prefix", ""], "empty"],
+      [["create", "web", "-n", "a", "--allow-partial-prefix"], "needs --prefix"],
       [["revoke", "web"], "want 16 hex digits"],
       [["list", "--token-file", "nothing"], "no token file nothing"],
     ];

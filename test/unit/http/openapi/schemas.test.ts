@@ -55,7 +55,7 @@ test("every schema is valid JSON Schema 2020-12", () => {
   }
 });
 
-const GRANTS = [{ allow: ["read"], namespace: "*", prefix: "a" }, { allow: ["metrics"] }];
+const GRANTS = [{ allow: ["read"], namespace: "*", prefix: "a:" }, { allow: ["metrics"] }];
 const OPS = [
   { op: "get", key: "two" },
   { op: "put", key: "new", value: "AA==" },

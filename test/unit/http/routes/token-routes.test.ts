@@ -95,6 +95,29 @@ describe("/v1/tokens", () => {
     }
   });
 
+  test("refuses a prefix that opens other tenants' keys, unless that is asked for", async () => {
+    const { world, create, refused } = await worldWithAdmin();
+    const grantsWith = (prefix: string) => [READ, { ...READ, prefix }];
+    for (const more of [{}, { allowPartialPrefix: false }]) {
+      for (const prefix of ["user:1", "caf\u00e9"]) {
+        expect(await refused({ grants: grantsWith(prefix), ...more })).toMatch(
+          /^bad_request: .*"grants\[1\].prefix".*"allowPartialPrefix": true/,
+        );
+      }
+    }
+    for (const more of [{}, { allowPartialPrefix: true }]) {
+      expect(await refused({ grants: grantsWith(""), ...more })).toMatch(
+        /^bad_request: .*empty "grants\[1\].prefix".*omit the field/,
+      );
+    }
+    expect(world.access.all()).toHaveLength(1);
+    const partial = { ...READ, prefix: "user:1" };
+    const response = await create({ grants: [partial], allowPartialPrefix: true });
+    const { token } = (await response.json()) as { token: string };
+    expect(await statusWith(world, token, "/v1/kv/default/user:10")).toBe(404);
+    expect(await statusWith(world, token, "/v1/kv/default/user:2")).toBe(403);
+  });
+
   test("limits the number of tokens", async () => {
     const { world, refused } = await worldWithAdmin();
     world.access.isFull = true;

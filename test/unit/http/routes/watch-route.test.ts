@@ -156,7 +156,7 @@ describe("a counter's total", () => {
       { allow: ["list"], namespace },
       { allow: ["read"], namespace, prefix: "open" },
     ];
-    ({ token } = await tokenFor([], { grants }));
+    ({ token } = await tokenFor([], { grants, allowPartialPrefix: true }));
   });
 
   test("is in the events only of keys that the token may read", async () => {
