@@ -6,6 +6,7 @@ import { VERSION } from "../../src/config/node-config.ts";
 import type { Output, Platform, ProgressBar } from "../../src/program/platform/platform.ts";
 import { isRootsOwn, keepOwnerOf } from "../system/directory-owner.ts";
 import { exitWithoutWrites } from "../system/exit.ts";
+import { ignoreInGit } from "../system/git-ignore.ts";
 import { withPriority } from "../system/journal.ts";
 import { systemClock } from "../system/system-clock.ts";
 import { systemCrypto } from "../system/system-crypto.ts";
@@ -70,6 +71,7 @@ export function createPlatform(
     usableMemoryBytes: () => usableMemoryBytes(),
     openDataWorld,
     keepOwnerOf,
+    ignoreInGit,
     isRootsOwn,
     openMachine: async () => (await import("./machine.ts")).createMachine(program),
     spawnGyre: (options) => spawnGyre(program, options),

@@ -10,6 +10,7 @@ import { openProcessLog } from "../startup/process-log.ts";
 import { explainDenial } from "../system/denied-access.ts";
 import { keepingOwner, keepOwnerOfEntries } from "../system/directory-owner.ts";
 import { endAbruptly } from "../system/exit.ts";
+import { ignoreInGit } from "../system/git-ignore.ts";
 import { createSystemFiles } from "../system/system-files.ts";
 import { discardMember, finishDiscards } from "./discards.ts";
 import type { HeldSocket } from "./held-socket.ts";
@@ -42,6 +43,7 @@ export async function openMachineHost(
   const held: HeldSocket[] = [];
   try {
     keepOwnerOfEntries(root, run.path);
+    ignoreInGit(root);
     await endOrphans(run.path, root, logger);
     finishDiscards(files, root, logger);
   } catch (error) {

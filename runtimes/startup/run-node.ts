@@ -20,6 +20,7 @@ import { coreWaitMs } from "../system/core-wait.ts";
 import { expectAccessToValues, explainDenial } from "../system/denied-access.ts";
 import { keepingOwner } from "../system/directory-owner.ts";
 import { freeSpaceAt } from "../system/disk-size.ts";
+import { ignoreInGit } from "../system/git-ignore.ts";
 import { expectFilesForStart, longConnectionsMax, monitorOpenFiles } from "../system/open-files.ts";
 import { processStats } from "../system/process-stats.ts";
 import { sleep } from "../system/real-timers.ts";
@@ -205,7 +206,11 @@ function openDirectory(
   const probe = new VolumeProbe(path, PROBED_FILES);
   const options = { ...dataOptions(config, path), recentSpace: probe.space, onLongStep };
   const data = openData({ ...options, ...access, ...env });
-  if (config.member === null) void data.removeUnfinishedBackups();
+  // A supervisor does both for its members.
+  if (config.member === null) {
+    ignoreInGit(path);
+    void data.removeUnfinishedBackups();
+  }
   const volume = monitorVolume(env, probe, data.checkPath);
   return { data, volume, diskBytes: () => freeSpaceAt(path).bytes };
 }

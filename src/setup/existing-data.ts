@@ -16,7 +16,9 @@ export const DYNAMIC_USER_MANUAL = "docs/operations/systemd.md#a-node-with-a-dyn
 
 export async function hasData(files: CliFiles, machine: Machine, path: string): Promise<boolean> {
   if ((await machine.inspect(path)) === undefined) return false;
-  return (await files.list(path)).some(({ name }) => name !== "lost+found");
+  return (await files.list(path)).some(
+    ({ name }) => name !== "lost+found" && name !== ".gitignore",
+  );
 }
 
 /** @throws CliError if the machine has nodes in directories that `gyre.service` does not use. */

@@ -126,6 +126,7 @@ export function createFakePlatform(): FakePlatform {
     usableCores: () => 1,
     usableMemoryBytes: () => 64 * 1024 ** 3,
     keepOwnerOf: () => undefined,
+    ignoreInGit: () => undefined,
     isRootsOwn: () => false,
     openDataWorld: () => Promise.reject(new Error("no data directories here")),
     openMachine: () => Promise.reject(new Error("no machine here")),

@@ -173,6 +173,7 @@ async function runOne(
 
 async function prepareDirectory(platform: Platform, plan: DevPlan): Promise<void> {
   await platform.files.makeDirectory(plan.directory);
+  platform.ignoreInGit(plan.directory);
   if ((await platform.files.sizeBytes(plan.secretPath)) === undefined) {
     const secret = bytesToHex(platform.random.bytes(SECRET_BYTES));
     await platform.files.writeText(plan.secretPath, `${secret}\n`, { secret: true });

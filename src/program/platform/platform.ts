@@ -164,6 +164,8 @@ export interface Platform extends Fetches {
   openDataWorld(directory?: string): Promise<DataWorld>;
   /** If root has created `path` in another user's `directory`, gives it to that user. */
   keepOwnerOf(directory: string, path: string): void;
+  /** Keeps a data directory below the current one out of git. Never throws. */
+  ignoreInGit(directory: string): void;
   /** Whether this process is root, and `directory` belongs to root. */
   isRootsOwn(directory: string): boolean;
   /** For `gyre setup`. */

@@ -28,10 +28,11 @@ import { VALUES_DIRECTORY } from "./values-directory.ts";
  */
 export const BOOTS_SKIPPED = 2 ** 16;
 /**
- * An empty directory may contain our own locks, the directory that ext4 creates on every new file system, and the
- * databases that were kept of drained members, which an operator must not delete to make way.
+ * An empty directory may contain our own locks, the directory that ext4 creates on every new file system, the
+ * `.gitignore` that `rm DATA/*` leaves, and the databases that were kept of drained members, which an operator must not
+ * delete to make way.
  */
-const NOT_DATA: readonly string[] = ["lock", "supervisor", "lost+found", "drained"];
+const NOT_DATA: readonly string[] = ["lock", "supervisor", "lost+found", ".gitignore", "drained"];
 /** The directory of a machine's member 0 also holds these, which belong to the machine. */
 export const BESIDE_MEMBER_0: readonly string[] = ["machine.json", "members"];
 

@@ -20,7 +20,7 @@ type Directory = readonly string[];
 const NODE: Directory = ["gyre.db"];
 /** What a start without the disk has left under the mount point. */
 const STRAY: Directory = ["identity.json"];
-const EMPTY: Directory = ["lost+found"];
+const EMPTY: Directory = ["lost+found", ".gitignore"];
 
 /** A running node whose unit has a dynamic user, with its data on the system's disk. */
 class Installed {

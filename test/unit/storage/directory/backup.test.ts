@@ -225,9 +225,10 @@ for (const driver of drivers) {
       expect(readdirSync(target)).toEqual(["note"]);
     });
 
-    test("treats the root of a new file system as empty", async () => {
+    test("treats the root of a new file system as empty, also with a .gitignore", async () => {
       const { backup } = await backedUp();
       mkdirSync(join(target, "lost+found"), { recursive: true });
+      writeFileSync(join(target, ".gitignore"), "*\n");
       await restore(backup);
       expect(existsSync(join(target, "identity.json"))).toBe(true);
     });
