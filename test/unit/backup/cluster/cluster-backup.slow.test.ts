@@ -267,6 +267,7 @@ describe("a cluster backup", () => {
         "default",
         "--prefix",
         "k",
+        "--allow-partial-prefix",
         ...secret,
         "--json",
       ];
