@@ -18,7 +18,7 @@ export interface Session {
   readonly session: Fields;
   /** A copy of the user's row. Without it, better-auth reads the row from its database. */
   readonly user?: Fields | null | undefined;
-  /** Ours, in place of `user`: the latest `updatedAt` of the copies that were in doubt, in ms since 1970. */
+  /** Set when the adapter drops `user` as copies conflict: their latest `updatedAt`, in ms since 1970. */
   readonly userInDoubtAt?: number | undefined;
 }
 

@@ -70,7 +70,7 @@ export class Judge {
     this.#late = new LateOwners(r, (node) => this.#isReachable(node));
   }
 
-  /** A write below `quorum` stays in its region, and an older node would coordinate whatever it is sent. */
+  /** A write below `quorum` stays in its region, and a node of 0.8.0 coordinates whatever it is sent. */
   takes(request: Omit<PutRequest, "namespace" | "timeoutMs">): boolean {
     if (!isConditional(request) || isBelowQuorum(request.consistency)) return false;
     return hasClusterVersion(this.#r.membership, 9);
