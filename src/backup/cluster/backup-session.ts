@@ -58,6 +58,8 @@ export interface Session {
   connectTo(url: string, timeoutMs: number): Promise<GyreClient>;
   /** Prefers the next address of `--url` from now on. A node that is cut off from its peers still responds. */
   useNextServer(): Promise<void>;
+  /** Sends this access token from now on, in place of the user's. */
+  useToken(token: string): Promise<void>;
   /** A new client for the routes that need an admin token even on an open node. A sealed token soon expires. */
   admin(): Promise<GyreClient>;
   /** The first one binds the session to its cluster. It is not retried, so that a wrong address fails at once. */
@@ -100,6 +102,7 @@ export async function inSession<T>(
   const flags = () => ({ ...server(), "token-file": tokenFile });
   const budgetMs = retryBudgetMsOf(given);
   const connecting = readingOnce(platform);
+  let own: { readonly token?: string } = {};
   let client = await connect(connecting, flags());
   const stop = watchForStop(platform);
   const throttle = new OverloadThrottle(platform.clock, REQUESTS_AT_ONCE);
@@ -116,10 +119,18 @@ export async function inSession<T>(
     urls,
     timeoutMs: timeoutMsOf(given) ?? TIMEOUT_DEFAULT_MS,
     connectTo: (url, timeoutMs) =>
-      connect(connecting, { ...flags(), url, "timeout-ms": `${timeoutMs}` }, { retries: 0 }),
+      connect(
+        connecting,
+        { ...flags(), url, "timeout-ms": `${timeoutMs}` },
+        { ...own, retries: 0 },
+      ),
     useNextServer: async () => {
       urls.push(...urls.splice(0, 1));
-      client = await connect(connecting, flags());
+      client = await connect(connecting, flags(), own);
+    },
+    useToken: async (token) => {
+      own = { token };
+      client = await connect(connecting, flags(), own);
     },
     admin: async () => {
       if (secretFile !== undefined) {
@@ -146,9 +157,11 @@ export async function inSession<T>(
         throttle.run(async () => await parse(await guarded(await clientOf(), target, json, guard))),
       ),
     retryClosing: (request) =>
-      withRetries(session.backoff(), session, () =>
-        guard().confirm().catch(ignoreUnauthorized).then(request),
-      ),
+      withRetries(session.backoff(), session, async () => {
+        // Not with the session's own token, which another cluster would refuse without telling its id.
+        const asUser = await connect(connecting, flags());
+        return await guard(null, asUser).confirm().catch(ignoreUnauthorized).then(request);
+      }),
     isStopped: () => stop.asked,
     isQuiet: given.quiet === true || given.json === true,
   };

@@ -14,6 +14,7 @@ import {
   type SessionFlags,
 } from "../cluster/backup-session.ts";
 import type { Backup } from "../cluster/verify-backup.ts";
+import { type AccessFlags, RestoreAccess } from "./restore-access.ts";
 import { type Checked, checkRestored } from "./restore-check.ts";
 import { openRestoreJournal, type RestoreJournal } from "./restore-journal.ts";
 import { type Planned, planRestore } from "./restore-plan.ts";
@@ -28,7 +29,7 @@ import {
 import { RestoreServers } from "./restore-servers.ts";
 import { type ListedToken, listTokens, loadTokens } from "./restore-tokens.ts";
 
-export interface RestoreFlags extends SessionFlags, ScopeFlags {
+export interface RestoreFlags extends AccessFlags, ScopeFlags {
   readonly resume?: string | undefined;
   readonly yes?: boolean | undefined;
 }
@@ -58,10 +59,11 @@ export async function restoreCluster(
   flags: RestoreFlags,
 ): Promise<{ readonly backup: Backup; readonly restored: Restored }> {
   checkScope(flags);
-  return await withBackup(platform, open, flags, async (session, backup) => ({
-    backup,
-    restored: await run(session, backup, flags),
-  }));
+  return await withBackup(platform, open, flags, async (session, backup) => {
+    const access = new RestoreAccess(session, backup, flags);
+    const running = run(session, backup, flags, access);
+    return { backup, restored: await running.finally(() => access.revokeOwnToken()) };
+  });
 }
 
 /**
@@ -96,12 +98,17 @@ async function withBackup<T>(
   }).finally(() => backup.close());
 }
 
-/** Everything that can be refused is checked before the first write. Tokens come last, as they close the cluster. */
-async function run(session: Session, backup: Backup, flags: RestoreFlags): Promise<Restored> {
+/** Everything that can be refused is checked before the first write. Tokens come last: they may revoke the one in use. */
+async function run(
+  session: Session,
+  backup: Backup,
+  flags: RestoreFlags,
+  access: RestoreAccess,
+): Promise<Restored> {
   const { platform } = session;
-  const target = await session.catalog();
+  const target = await access.firstCatalog();
   const unchecked = planRestore(backup.manifest, target, flags);
-  const withTokens = flags["with-tokens"] === true && backup.tokens.length > 0;
+  const { withTokens } = access;
   if (withTokens) await listTokens(session);
   const path = flags.resume ?? backup.journalPath(target.clusterId);
   const subject = [backup.subject, target.clusterId, ...scopeOf(flags)].join(" ");
@@ -109,11 +116,13 @@ async function run(session: Session, backup: Backup, flags: RestoreFlags): Promi
   const isBegun = Object.keys(journal.state.namespaces).length > 0;
   if (isBegun) refuseRenewed(journal, target);
   else await refuseUnlessEmpty(session, target, unchecked, flags.namespace === undefined);
+  await access.refuseOpening(target);
   const enabling = enablingTransactions(unchecked, target).map(({ name }) => name);
   // Before the backup is read, which may take longer than anyone waits for a question.
   if (enabling.length > 0) await warnOfTransactions(platform, enabling, flags.yes);
   const manifest = await checkBackup(session, backup, flags);
   const planned = planRestore(manifest, target, flags);
+  await access.closeCluster(target);
   if (isBegun) {
     await platform.stderr.write(
       `resuming after ${counted(journal.state.keys, "key")}; those that the cluster no longer holds are restored again\n`,

@@ -56,6 +56,9 @@ const CLUSTER_ARGS = {
   "only-tokens": booleanFlag(
     "Restore only the access tokens, also into a cluster with keys. Those that it has revoked stay revoked",
   ),
+  "insecure-allow-anonymous": booleanFlag(
+    "Restore keys that were behind access tokens into a cluster that serves requests without one",
+  ),
   yes: booleanFlag("Do not ask before enabling transactions, which cannot be undone"),
   resume: valueFlag(
     "FILE",
@@ -209,7 +212,7 @@ function repairNote({ repaired }: Restored): string {
 /** A token revoked after the backup is valid again until the node learns of the revocation. */
 function accessNote({ isOpen, validTokens }: RestoredAccess): string {
   if (isOpen) {
-    return "Unless another node knows access tokens, requests need none: anyone who can reach the node can read and write everything.\n";
+    return "Unless another node knows access tokens, requests need none: a node on loopback lets every local program read and write everything.\n";
   }
   if (validTokens.length === 0) return "The backup has no valid access token.\n";
   const names = validTokens.map(({ id, name }) => `gyre_${id}_... ${terminalName(name)}`.trimEnd());

@@ -240,7 +240,7 @@ describe("a cluster backup", () => {
     }
     expect(await cli(target, stored).run("restore", "b", "--with-tokens")).toBe(1);
     expect((await target.fetch("/v1/kv/default/k")).status).toBe(404);
-    await succeeds(cli(target, stored), "restore", "b");
+    await succeeds(cli(target, stored), "restore", "b", "--insecure-allow-anonymous");
     expect([(await target.fetch("/v1/kv/default/k")).status, await status(admin)]).toEqual([
       200, 401,
     ]);
@@ -288,7 +288,7 @@ describe("a cluster backup", () => {
           return response.ok ? await response.text() : response.status;
         }),
       );
-    const first = await succeeds(cli(target, stored), "restore", "b");
+    const first = await succeeds(cli(target, stored), "restore", "b", "--insecure-allow-anonymous");
     expect(first.outText()).toContain("--only-tokens");
     await ok(target, "PUT", "/v1/kv/default/k", { body: "new" });
     const restore = ["restore", "b", "--only-tokens"];
