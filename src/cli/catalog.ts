@@ -46,6 +46,7 @@ const TOKEN: Table<CommandEntry> = {
   create: async () => (await import("./operate/token.ts")).tokenCreateCommand,
   "list|ls": async () => (await import("./operate/token.ts")).tokenListCommand,
   "revoke|delete|del|rm": async () => (await import("./operate/token.ts")).tokenRevokeCommand,
+  reinstate: async () => (await import("./operate/token.ts")).tokenReinstateCommand,
 };
 
 const QUARANTINE: Table<CommandEntry> = {

@@ -154,7 +154,7 @@ export class ClusterParts {
       sendNotice: (current, next) => this.rebalancer.notice.send(current, next),
     });
     this.settings = new SettingsStore({ env, meta, channel, self, layouts });
-    this.namespaces = new Namespaces(this.#consensus());
+    this.namespaces = new Namespaces({ ...this.#consensus(), grants: () => this.access.grants() });
     this.rebalancer = this.#makeRebalancer(worker, newcomers);
     // Finding the cluster and staying in touch with it.
     this.recovery = new Recovery({

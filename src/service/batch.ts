@@ -124,7 +124,7 @@ export async function runBatch<Result>(
   const session = sessionOf(parts, input);
   const source = input.open();
   const queuedMs = parent.waitedMs;
-  const view = await findNamespace(parts, input.namespace, parent);
+  const view = await findNamespace(parts, permit, input.namespace, parent);
   const lookupMs = parent.waitedMs - queuedMs;
   const reads = termsOf(source.reads, view, "r");
   const writes = termsOf(source.writes, view, "w");

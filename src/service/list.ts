@@ -63,7 +63,12 @@ export async function listPage(
 ): Promise<Page> {
   const { permit, namespace, start, end, withValues } = running.operation;
   const session = sessionOf(parts, input);
-  const { entry, settings } = await findNamespace(parts, namespace, running);
+  const { entry, settings } = await findNamespace(
+    parts,
+    running.operation.permit,
+    namespace,
+    running,
+  );
   const range = { namespace: entry.id, start, end, reverse: input.reverse ?? false };
   const asked = input.limit ?? LIST_LIMIT_MAX;
   checkCount("limit", asked, LIST_LIMIT_MAX);

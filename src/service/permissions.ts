@@ -12,8 +12,10 @@ import { utf8Encode } from "../core/base/bytes.ts";
 import { successorOfPrefix } from "../core/base/key-range.ts";
 import { checkKeyText, isKeyTooLong } from "../core/base/key-rules.ts";
 import { KEY_BYTES_MAX } from "../core/base/limits.ts";
+import { hasEnded } from "../core/layout/deletions.ts";
+import type { LayoutDocument, NamespaceEntry } from "../core/layout/layout.ts";
 import type { ListOperation, Operation, WatchOperation } from "./operation.ts";
-import { invalid, Refusal } from "./refusal.ts";
+import { invalid, notReady, Refusal } from "./refusal.ts";
 
 /** @throws Refusal unless the caller may run the operation. */
 export function authorize(operation: Operation): void {
@@ -54,7 +56,7 @@ export function authorize(operation: Operation): void {
 function authorizeList({ permit, namespace, start, end, withValues }: ListOperation): void {
   for (const right of withValues ? (["list", "read"] as const) : (["list"] as const)) {
     if (!mayList(permit, namespace, start, end, right))
-      throw forbidden(permit, right, forWhole("range", namespace));
+      throw forbidden(permit, right, forWhole("range", namespace), namespace);
   }
 }
 
@@ -65,11 +67,11 @@ function authorizeWatch({ permit, namespace, key, prefix, withValues }: WatchOpe
   }
   const start = utf8Encode(prefix);
   if (!mayList(permit, namespace, start, successorOfPrefix(start))) {
-    throw forbidden(permit, "list", forWhole("prefix", namespace));
+    throw forbidden(permit, "list", forWhole("prefix", namespace), namespace);
   }
   // A grant that covers the prefix as a key covers every key that begins with it.
   if (withValues && !mayUseKey(permit, "read", namespace, prefix)) {
-    throw forbidden(permit, "read", forWhole("prefix", namespace));
+    throw forbidden(permit, "read", forWhole("prefix", namespace), namespace);
   }
 }
 
@@ -77,7 +79,7 @@ function authorizeWatch({ permit, namespace, key, prefix, withValues }: WatchOpe
 export function authorizeUsage(permit: Permit, namespace: string): void {
   if (mayReadUsage(permit, namespace)) return;
   const where = `for all keys of the namespace "${namespace.slice(0, 63)}"`;
-  throw forbidden(permit, "metrics`, or both `read` and `list", where);
+  throw forbidden(permit, "metrics`, or both `read` and `list", where, namespace);
 }
 
 function forWhole(what: "range" | "prefix", namespace: string): string {
@@ -89,7 +91,12 @@ export function allowKey(permit: Permit, right: KeyRight, namespace: string, key
   const fault = checkKeyText(key);
   if (fault !== null) throw isKeyTooLong(key) ? keyTooLong() : invalid(fault);
   if (mayUseKey(permit, right, namespace, key)) return;
-  throw forbidden(permit, right, `for this key of the namespace "${namespace.slice(0, 63)}"`);
+  throw forbidden(
+    permit,
+    right,
+    `for this key of the namespace "${namespace.slice(0, 63)}"`,
+    namespace,
+  );
 }
 
 /** @throws Refusal unless the permit has one of the rights for some key of the namespace. */
@@ -99,14 +106,50 @@ export function demandNamespace(
   rights: readonly KeyRight[],
 ): void {
   if (mayEnter(permit, namespace, rights)) return;
-  throw forbidden(permit, rights.join("` or `"), `in the namespace "${namespace.slice(0, 63)}"`);
+  throw forbidden(
+    permit,
+    rights.join("` or `"),
+    `in the namespace "${namespace.slice(0, 63)}"`,
+    namespace,
+  );
+}
+
+/**
+ * A permit names namespaces, and the name may have passed to another one while the request waited, or before this node
+ * has heard of it. @throws Refusal unless the grants that name this namespace are for it.
+ */
+export function confirmNamespace(
+  { grants, nextNamespaceId = 0 }: Permit,
+  { id, name }: NamespaceEntry,
+  document: LayoutDocument,
+): void {
+  if (grants === null) return;
+  for (const grant of grants) {
+    if (grant.namespace !== name) continue;
+    if (id < (grant.firstId ?? 0)) {
+      throw notReady(
+        `The token is for a newer namespace "${name}" than this node knows. Nothing was done; retry, or use another node`,
+      );
+    }
+    if (id >= nextNamespaceId && hasEnded(document, grant))
+      throw notReady(`The namespace "${name}" was deleted and recreated. Nothing was done; retry`);
+  }
 }
 
 /** `where` completes the sentence "does not allow `read` ...". */
-export function forbidden({ id }: Permit, right: string, where: string): Refusal {
+export function forbidden(
+  { id, ended }: Permit,
+  right: string,
+  where: string,
+  namespace?: string,
+): Refusal {
+  const hasLost = ended?.some((grant) => grant.namespace === namespace) === true;
+  const advice = hasLost
+    ? "its grant ended when a namespace of that name was deleted. `gyre token create` makes another token, and `gyre token reinstate` renews the grant"
+    : "`gyre token list` shows what it allows";
   return new Refusal(
     "forbidden",
-    `The token gyre_${id}_... does not allow \`${right}\` ${where}: \`gyre token list\` shows what it allows`,
+    `The token gyre_${id}_... does not allow \`${right}\` ${where}: ${advice}`,
   );
 }
 

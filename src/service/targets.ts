@@ -1,6 +1,7 @@
 /** Resolves what a request names: its session, namespace, key and consistency. */
 
 import type { NamespaceSettings } from "../cluster/settings/namespace-settings.ts";
+import type { Permit } from "../core/access/permit.ts";
 import { type Key, makeKey } from "../core/base/key.ts";
 import { parseNamespaceName } from "../core/base/key-rules.ts";
 import { COPIES_MAX, SESSION_ENTRIES_MAX, STALE_SECONDS_MAX } from "../core/base/limits.ts";
@@ -13,6 +14,7 @@ import type { Running } from "./entry.ts";
 import type { NamespaceInput, Options } from "./inputs.ts";
 import type { KeyOperation } from "./operation.ts";
 import type { ServiceParts } from "./parts.ts";
+import { confirmNamespace } from "./permissions.ts";
 import { invalid, namespaceNotFound, notFormed, notReady, type Refusal } from "./refusal.ts";
 
 /** A namespace as this node currently knows it. */
@@ -46,11 +48,11 @@ export function locateKey(
   running: Running<KeyOperation>,
   input: NamespaceInput,
 ): KeyTarget | Promise<KeyTarget> {
-  const { namespace } = running.operation;
+  const { namespace, permit } = running.operation;
   const session = sessionOf(parts, input);
-  const known = knownNamespace(parts, namespace);
+  const known = knownNamespace(parts, permit, namespace);
   if (known !== null) return keyTarget(parts, known, running, session);
-  return findNamespace(parts, namespace, running).then((view) =>
+  return findNamespace(parts, permit, namespace, running).then((view) =>
     keyTarget(parts, view, running, session),
   );
 }
@@ -72,19 +74,20 @@ export function keyTarget(
  */
 export async function findNamespace(
   parts: ServiceParts,
+  permit: Permit,
   name: string,
   running?: Running,
 ): Promise<NamespaceView> {
   const parsed = parseNamespaceName(name);
   if (!parsed.ok) throw invalid(parsed.reason);
-  const known = knownNamespace(parts, name);
+  const known = knownNamespace(parts, permit, name);
   if (known !== null) return known;
   if (!(await refreshInTime(parts, running))) {
     throw notReady(
       `This node does not know the namespace "${name}", and its peers did not respond in time. Nothing was done`,
     );
   }
-  const found = knownNamespace(parts, name);
+  const found = knownNamespace(parts, permit, name);
   if (found !== null) return found;
   if (!parts.membership.lacksNamespaces()) throw namespaceNotFound(name);
   // The namespace may exist, and "not found" would claim that its keys are gone.
@@ -107,11 +110,13 @@ export async function refreshInTime(parts: ServiceParts, running?: Running): Pro
   return tookMs !== undefined && tookMs < leftMs;
 }
 
-function knownNamespace(parts: ServiceParts, name: string): NamespaceView | null {
+function knownNamespace(parts: ServiceParts, permit: Permit, name: string): NamespaceView | null {
   const layout = parts.membership.layout();
   if (layout === undefined) throw notFormed();
   const entry = layout.namespaceByName(name);
-  return entry === undefined ? null : { entry, settings: parts.settings.get(entry.id) };
+  if (entry === undefined) return null;
+  confirmNamespace(permit, entry, layout.document);
+  return { entry, settings: parts.settings.get(entry.id) };
 }
 
 /** Shared objects, so that a request allocates none. */

@@ -58,7 +58,7 @@ export async function prepareWatch(
     withExpiries: input.expiries ?? true,
     resumeFrom: idOf(parts, input.lastEventId ?? ""),
   };
-  const { entry } = await findNamespace(parts, namespace);
+  const { entry } = await findNamespace(parts, permit, namespace);
   if (parts.membership.layout()?.document.formed !== true) throw notFormed();
   const beatMs = beatSeconds * 1000;
   const pace = pacerOf(parts, operation);

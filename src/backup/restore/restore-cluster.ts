@@ -16,6 +16,7 @@ import {
 import type { Backup } from "../cluster/verify-backup.ts";
 import { type AccessFlags, RestoreAccess } from "./restore-access.ts";
 import { type Checked, checkRestored } from "./restore-check.ts";
+import { type RestoredGrants, restoreGrants, willReinstate } from "./restore-grants.ts";
 import { openRestoreJournal, type RestoreJournal } from "./restore-journal.ts";
 import { type Planned, planRestore } from "./restore-plan.ts";
 import { loadRecords } from "./restore-records.ts";
@@ -38,6 +39,7 @@ export interface Restored {
   readonly planned: readonly Planned[];
   readonly checked: Checked;
   readonly tokens: readonly ListedToken[];
+  readonly grants: readonly RestoredGrants[];
   /** The catalog of the cluster that was restored into. */
   readonly target: Catalog;
 }
@@ -110,6 +112,7 @@ async function run(
   const unchecked = planRestore(backup.manifest, target, flags);
   const { withTokens } = access;
   if (withTokens) await listTokens(session);
+  const reinstates = await willReinstate(session, backup.manifest, target, flags);
   const path = flags.resume ?? backup.journalPath(target.clusterId);
   const subject = [backup.subject, target.clusterId, ...scopeOf(flags)].join(" ");
   const journal = await openRestoreJournal(platform, path, subject);
@@ -134,10 +137,17 @@ async function run(
     const last = lastSettingsOf(one);
     if (Object.keys(last).length > 0) await putNamespace(session, one.name, last);
   }
+  const grants = await restoreGrants(
+    session,
+    target,
+    planned,
+    journal.state.namespaces,
+    reinstates,
+  );
   const tokens = withTokens ? await loadTokens(session, backup.tokens) : [];
   // With its journal, the same command loads the missing keys again.
   if (checked.missing === 0) await journal.remove();
-  return { planned, checked, tokens, target };
+  return { planned, checked, tokens, grants, target };
 }
 
 async function restoreKeys(

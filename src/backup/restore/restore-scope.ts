@@ -12,6 +12,7 @@ import type { PlanFlags, Planned } from "./restore-plan.ts";
 
 export interface ScopeFlags extends PlanFlags {
   readonly "with-tokens"?: boolean | undefined;
+  readonly "reinstate-grants"?: boolean | undefined;
 }
 
 /** @throws CliError (usage) */
@@ -20,6 +21,7 @@ export function checkScope({
   into,
   prefix,
   "with-tokens": withTokens,
+  "reinstate-grants": reinstates,
 }: ScopeFlags): void {
   if (into !== undefined && namespace === undefined) {
     throw usageError("--into needs --namespace: it gives one namespace another name");
@@ -29,6 +31,11 @@ export function checkScope({
   }
   if (isKeyTooLong(prefix ?? "")) {
     throw usageError(`Cannot use a --prefix that is longer than a key, ${KEY_BYTES_MAX} bytes`);
+  }
+  if (reinstates === true && (prefix !== undefined || (into ?? namespace) !== namespace)) {
+    throw usageError(
+      "--reinstate-grants is for a namespace that comes back whole under its name, so it does not go with --prefix or --into",
+    );
   }
   if (withTokens === true && namespace !== undefined) {
     throw usageError(

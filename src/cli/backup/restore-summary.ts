@@ -4,6 +4,7 @@ import { totalsOf } from "../../backup/cluster/backup-files.ts";
 import { type Backup, describeGaps } from "../../backup/cluster/verify-backup.ts";
 import type { Checked } from "../../backup/restore/restore-check.ts";
 import type { Restored } from "../../backup/restore/restore-cluster.ts";
+import { describeGrants } from "../../backup/restore/restore-grants.ts";
 import { machinesText, type Planned } from "../../backup/restore/restore-plan.ts";
 import { describeTokens, type ListedToken } from "../../backup/restore/restore-tokens.ts";
 import { counted } from "../../core/base/counted.ts";
@@ -17,7 +18,7 @@ export async function summarize(
   platform: Platform,
   backup: Backup,
   flags: { readonly json?: boolean | undefined; readonly namespace?: string | undefined },
-  { planned, checked, tokens, target }: Restored,
+  { planned, checked, tokens, grants, target }: Restored,
 ): Promise<void> {
   const { notRestored, ...counts } = checked;
   const namespaces = planned.map(({ name, placement, partitionKey, transactions, source }) => {
@@ -37,7 +38,14 @@ export async function summarize(
   if (flags.json === true) {
     await platform.stderr.write(ofTransactions);
     const { gaps } = backup.manifest;
-    return await printJson(platform, { ...totals, ...counts, namespaces, tokens, gaps });
+    return await printJson(platform, {
+      ...totals,
+      ...counts,
+      namespaces,
+      tokens,
+      ...(grants.length > 0 && { grants }),
+      gaps,
+    });
   }
   const rows = namespaces.map(({ name, placement, keys, bytes }) => [
     name,
@@ -55,6 +63,7 @@ export async function summarize(
   if (planned.some(({ placement }) => "n" in placement && placement.n > machines)) {
     text += `This cluster has ${machinesText(machines, target)}, so it keeps no more copies than that until others join.\n`;
   }
+  text += grants.map(describeGrants).join("");
   if (tokens.length > 0) text += describeTokens(tokens, platform.clock.wallMs());
   else if (backup.tokens.length > 0 && flags.namespace === undefined) {
     text += `Not restored without --with-tokens: ${counted(backup.tokens.length, "access token")}. Who may use this cluster has not changed. To add them, run this again with --only-tokens.\n`;

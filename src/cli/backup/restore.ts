@@ -53,6 +53,9 @@ const CLUSTER_ARGS = {
     "Give namespaces another placement policy, as in 'eu=2,us=1:default n=5:n=3'",
   ),
   "with-tokens": booleanFlag("Also restore the access tokens, after which every request needs one"),
+  "reinstate-grants": booleanFlag(
+    "Reinstate the tokens' grants that ended when the backup's namespaces were deleted in this cluster",
+  ),
   "only-tokens": booleanFlag(
     "Restore only the access tokens, also into a cluster with keys. Those that it has revoked stay revoked",
   ),
@@ -68,7 +71,15 @@ const CLUSTER_ARGS = {
 } as const;
 
 /** The flags that choose or resume a restore of keys. */
-const KEY_FLAGS = ["namespace", "prefix", "into", "map-policy", "with-tokens", "resume"];
+const KEY_FLAGS = [
+  "namespace",
+  "prefix",
+  "into",
+  "map-policy",
+  "with-tokens",
+  "reinstate-grants",
+  "resume",
+];
 
 export function restoreCommand(platform: Platform): Command {
   return makeCommand({

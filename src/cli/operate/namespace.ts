@@ -186,7 +186,7 @@ export const namespaceSetCommand = makeCommand({
 
 export const namespaceDeleteCommand = makeCommand({
   name: "namespace delete",
-  description: "Delete a namespace with all its keys",
+  description: "Delete a namespace with all its keys, and end the grants that name it",
   args: {
     ...NAME_ARG,
     yes: booleanFlag("Do not ask for confirmation"),
@@ -217,8 +217,10 @@ export const namespaceDeleteCommand = makeCommand({
       repeatable: false,
       accept: [204],
     });
-    if (args.json === true) await printJson(platform, { deleted: name });
-    else await platform.stderr.write(`deleted the namespace ${name}\n`);
+    const endedGrants = Number(headers.get("gyre-ended-grants") ?? 0);
+    if (args.json === true)
+      await printJson(platform, { deleted: name, ...(endedGrants > 0 && { endedGrants }) });
+    else await platform.stderr.write(`deleted the namespace ${name}\n${endedNote(endedGrants)}`);
     const tokens = headers.get("gyre-tokens");
     if (tokens !== null) {
       await platform.stderr.write(
@@ -228,6 +230,11 @@ export const namespaceDeleteCommand = makeCommand({
     return EXIT.done;
   },
 });
+
+function endedNote(grants: number): string {
+  if (grants === 0) return "";
+  return `This has ended ${counted(grants, "grant")} of access tokens. A restore with --reinstate-grants undoes that\n`;
+}
 
 /** With --if-missing, a script must not go on to take locks in a plain namespace of that name. */
 function refuseOtherKind(present: NamespaceView, asked: Readonly<Record<string, unknown>>): void {

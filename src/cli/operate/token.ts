@@ -1,10 +1,11 @@
-/** `gyre token create | list | revoke`, on top of `/v1/tokens`. */
+/** `gyre token create | list | revoke | reinstate`, on top of `/v1/tokens` and `/v1/grants`. */
 
 import type { GyreClient } from "../../client/client.ts";
 import { GyreError } from "../../client/contract/errors.ts";
 import { CLUSTER_RIGHTS } from "../../core/access/permit.ts";
+import { counted } from "../../core/base/counted.ts";
 import type { Api } from "../../http/openapi/api.ts";
-import { EXIT, usageError } from "../../program/platform/errors.ts";
+import { CliError, EXIT, usageError } from "../../program/platform/errors.ts";
 import { connectAsAdmin } from "../../program/remote/admin-key.ts";
 import { getJson, jsonOf } from "../../program/remote/connection.ts";
 import { checkNodeVersion } from "../../program/remote/node-version.ts";
@@ -184,3 +185,57 @@ export const tokenRevokeCommand = makeCommand({
     return EXIT.done;
   },
 });
+
+export const tokenReinstateCommand = makeCommand({
+  name: "token reinstate",
+  description: "Let the grants of a deleted namespace open the present one of its name",
+  args: {
+    namespace: operand("the name of both namespaces"),
+    "deleted-id": valueFlag(
+      "ID",
+      "The deleted namespace, as `gyre token list` shows it. Needed if grants of several have ended",
+    ),
+    ...ADMIN_ARGS,
+    ...JSON_ARG,
+  },
+  examples: ["gyre token reinstate shop"],
+  run: async (args, platform) => {
+    const { namespace } = args;
+    const client = await connectAsAdmin(platform, args);
+    await checkNodeVersion(client);
+    const { tokens } = await getJson<Api<"Tokens">>(client, "/v1/tokens");
+    const deletedId = chooseDeletion(tokens, namespace, args["deleted-id"]);
+    const response = await client.send({
+      method: "POST",
+      target: "/v1/grants/reinstate",
+      body: JSON.stringify({ namespace, deletedId } satisfies Api<"ReinstateRequest">),
+      repeatable: true,
+      accept: [200],
+    });
+    const { grants } = jsonOf<Api<"ReinstatedGrants">>(response);
+    if (args.json === true) await printJson(platform, { grants });
+    await platform.stderr.write(`reinstated ${counted(grants, "grant")} for ${namespace}\n`);
+    return EXIT.done;
+  },
+});
+
+/** Never guesses: the deleted namespaces of one name may have had different tenants. @throws CliError */
+function chooseDeletion(
+  tokens: Api<"Tokens">["tokens"],
+  namespace: string,
+  given: string | undefined,
+): number {
+  const grants = tokens.flatMap(({ revoked, grants }) => (revoked ? [] : (grants ?? [])));
+  const named = grants.filter((grant) => grant.namespace === namespace);
+  const ids = [...new Set(named.flatMap(({ deletedId }) => deletedId ?? []))];
+  if (ids.length === 0) {
+    throw new CliError(
+      `No grant for ${JSON.stringify(namespace)} can be reinstated: see \`gyre token list\`. Nothing was changed`,
+    );
+  }
+  const [id, ...others] = ids.filter((one) => given === undefined || String(one) === given);
+  if (id !== undefined && others.length === 0) return id;
+  throw usageError(
+    `Want --deleted-id ${ids.join(" or ")}: the id that ${namespace} had, as \`gyre token list\` shows it. Nothing was changed`,
+  );
+}

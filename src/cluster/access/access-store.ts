@@ -1,5 +1,6 @@
 /** The replicated map of access tokens, and whether requests need one. */
 import { encode } from "@msgpack/msgpack";
+import type { Grant } from "../../core/access/permit.ts";
 import { assert } from "../../core/base/assert.ts";
 import { equalBytes, utf8Decode, utf8Encode } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";
@@ -195,6 +196,13 @@ export class AccessStore {
     return [...this.#tokens.values()].sort(
       (a, b) => a.createdAtMs - b.createdAtMs || (a.id < b.id ? -1 : 1),
     );
+  }
+
+  /** Those of all tokens that are not revoked. Null if this node may lack some, or does not understand them. */
+  grants(): readonly Grant[] | null {
+    const tokens = [...this.#tokens.values()].filter(({ isRevoked }) => !isRevoked);
+    if (this.#mayLackTokens || tokens.some(({ grants }) => grants === null)) return null;
+    return tokens.flatMap(({ grants }) => grants ?? []);
   }
 
   /** Revoked tokens take no room. Their rows stay, because only a row keeps a stale copy from reviving its token. */

@@ -6,6 +6,7 @@ import type { Uses } from "../layout/consensus-parts.ts";
 import { SETTINGS_TIMEOUT_MS } from "../members/cluster-limits.ts";
 import { broadcast } from "../replicated/broadcast.ts";
 import type { AccessStore } from "./access-store.ts";
+import { boundGrants, boundRow, unboundRow } from "./bound-grants.ts";
 import type { ClientAccess, NewToken, Openness, TokenView, Unreached } from "./client-access.ts";
 import { encodeContent, isSoundRow, type TokenRow } from "./token-row.ts";
 
@@ -49,21 +50,30 @@ export class AccessTokens implements ClientAccess {
   }
 
   stored(): readonly TokenRow[] {
-    const { store } = this.#parts;
-    return store.all().flatMap(({ id }) => store.rowOf(id) ?? []);
+    const { store, layouts } = this.#parts;
+    const layout = layouts.acting;
+    const rows = store.all().flatMap(({ id }) => store.rowOf(id) ?? []);
+    return rows.map((row) => (isSoundRow(row) ? unboundRow(layout, row) : row));
   }
 
-  async load(rows: readonly TokenRow[]): ReturnType<ClientAccess["load"]> {
-    const { store } = this.#parts;
-    if (!rows.every(isSoundRow)) return "malformed";
+  async load(tokens: readonly TokenRow[]): ReturnType<ClientAccess["load"]> {
+    const { store, layouts } = this.#parts;
+    if (!tokens.every(isSoundRow)) return "malformed";
+    // A token that this cluster has keeps its body: binding it again would revive the grants that have ended since.
+    const rows = tokens.map((token) => {
+      const known = store.rowOf(token.id);
+      if (known === undefined) return boundRow(layouts.acting, token);
+      return { ...known, isRevoked: known.isRevoked || token.isRevoked };
+    });
     if (!store.hasRoomFor(rows)) return "full";
     return (await this.#spread(rows, true)).isCertain ? "stored" : "uncertain";
   }
 
   async create({ id, ...token }: NewToken): Promise<Unreached | "full"> {
-    const { store, env } = this.#parts;
+    const { store, env, layouts } = this.#parts;
+    const grants = boundGrants(layouts.acting, token.grants);
     const createdAtMs = Math.max(0, Math.floor(env.clock.wallMs()));
-    const rows = [{ id, isRevoked: false, body: encodeContent({ ...token, createdAtMs }) }];
+    const rows = [{ id, isRevoked: false, body: encodeContent({ ...token, grants, createdAtMs }) }];
     return store.hasRoomFor(rows) ? await this.#spread(rows, false) : "full";
   }
 

@@ -53,7 +53,7 @@ export interface ClientAccess {
   find(id: string): TokenView | undefined;
   /** In the order of their creation. */
   all(): readonly TokenView[];
-  /** For a backup, in the same order. */
+  /** For a backup, in the same order. Their grants name no ids, and say whether they have ended. */
   stored(): readonly StoredToken[];
   /**
    * Merges the tokens of a backup, which closes the cluster. A revoked token stays revoked. `stored`: a majority of the

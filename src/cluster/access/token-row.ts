@@ -32,7 +32,11 @@ const DIGEST_BYTES = 32;
 /** Fits TOKEN_GRANTS_MAX grants with the longest prefixes. */
 const BODY_BYTES_MAX = 16 * 1024;
 const BODY_FIELDS = 5;
+/** And a fourth, if the grant has a `firstId` or is void. */
 const GRANT_FIELDS = 3;
+/** In place of `firstId`. */
+const VOID = 0;
+const U32_MAX = 0xffff_ffff;
 const NAMESPACE_CHARACTERS_MAX = 63;
 /** Later versions may define more rights. */
 const GRANT_RIGHTS_MAX = 64;
@@ -86,8 +90,12 @@ export function evictedOf<T extends TokenView>(all: T[], nowMs: number, floorMs:
 
 export function encodeContent(content: TokenContent): Uint8Array {
   const { digest, name, createdAtMs, expiresAtMs, grants } = content;
-  const rights = (grants ?? []).map((grant) => [[...grant.allow], grant.namespace, grant.prefix]);
-  return encode([digest, name, createdAtMs, expiresAtMs, rights]);
+  return encode([digest, name, createdAtMs, expiresAtMs, (grants ?? []).map(encodeGrant)]);
+}
+
+function encodeGrant({ allow, namespace, prefix, firstId, isVoid }: Grant): WireFields {
+  const binding = isVoid === true ? VOID : firstId;
+  return [[...allow], namespace, prefix, ...(binding === undefined ? [] : [binding])];
 }
 
 /**
@@ -113,7 +121,8 @@ function readGrants(value: WireValue | undefined): readonly Grant[] | null {
 function readGrant(value: WireValue): Grant | null {
   const fields = asFields(value, "grant");
   const allow = readArray(fields, 0, "grant.allow", GRANT_RIGHTS_MAX);
-  if (fields.length !== GRANT_FIELDS || !allow.every(isRight)) return null;
+  const binding = fields.length === GRANT_FIELDS ? {} : readBinding(fields);
+  if (binding === null || !allow.every(isRight)) return null;
   const namespace = fields[1] ?? null;
   return {
     allow,
@@ -122,7 +131,14 @@ function readGrant(value: WireValue): Grant | null {
         ? null
         : readString(fields, 1, "grant.namespace", NAMESPACE_CHARACTERS_MAX),
     prefix: readString(fields, 2, "grant.prefix", KEY_BYTES_MAX),
+    ...binding,
   };
+}
+
+function readBinding(fields: WireFields): Pick<Grant, "firstId" | "isVoid"> | null {
+  if (fields.length !== GRANT_FIELDS + 1 || typeof fields[GRANT_FIELDS] !== "number") return null;
+  const firstId = readInt(fields, GRANT_FIELDS, "grant.firstId", VOID, U32_MAX);
+  return firstId === VOID ? { isVoid: true } : { firstId };
 }
 
 function isRight(value: WireValue): value is Right {

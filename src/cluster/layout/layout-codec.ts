@@ -15,6 +15,7 @@ import {
   parseZoneId,
 } from "../../core/base/ids.ts";
 import {
+  DELETIONS_MAX,
   MEMBERS_MAX,
   NAMESPACES_MAX,
   PARTITIONS_MAX,
@@ -27,6 +28,7 @@ import {
   FIRST_RECORDED_CLUSTER_VERSION,
 } from "../../core/layout/cluster-version.ts";
 import type {
+  Deletion,
   LayoutDocument,
   LayoutMember,
   NamespaceEntry,
@@ -107,7 +109,7 @@ const ATOMIC_WITH_TRANSACTIONS = 3;
 /** A legacy field that held the ring's state before rebalancing existed. */
 const STABLE = "stable";
 const FIELDS = 16;
-const TAIL_FIELDS = 4;
+const TAIL_FIELDS = 5;
 /** More nodes than the largest cluster loses in its lifetime. */
 const REMOVED_MAX = 65_536;
 const NAME_CHARACTERS_MAX = 63;
@@ -128,6 +130,8 @@ const MEMBER = {
 export const layoutMembers = list(struct<LayoutMember>(MEMBER, 8, "member."), MEMBERS_MAX);
 export const placementPolicy = coded(encodePolicy, decodePolicy);
 const namespace = coded((n) => [n.id, n.name, n.policy, ...encodeKind(n)], readNamespace);
+const namespaceId = mapped(int(1, U32_MAX), parseNamespaceId, (id) => id);
+const DELETION = { id: namespaceId, name: text(NAME_CHARACTERS_MAX), heir: optional(namespaceId) };
 
 /** Names a node by its index among the members. */
 function memberIndex(members: readonly LayoutMember[]): WireField<NodeId> {
@@ -170,7 +174,10 @@ export function encodeLayout(document: LayoutDocument): Uint8Array {
   const policies = Object.keys(document.policies).sort();
   const assignments = policies.map((name) => document.assignments[name] ?? []);
   const { change, relabelling = null, regrouping = null, clusterVersion = null } = document;
-  const tail = [...tailStruct(node).encode({ change, relabelling, regrouping, clusterVersion })];
+  const { deletions = null } = document;
+  const tail = [
+    ...tailStruct(node).encode({ change, relabelling, regrouping, clusterVersion, deletions }),
+  ];
   while (tail.at(-1) === null) tail.pop();
   return encode([
     ...layoutStruct(node).encode({ ...document, format, phase: STABLE, assignments }),
@@ -186,6 +193,7 @@ function tailStruct(node: WireField<NodeId>) {
     relabelling: appended(nullable(struct<Relabelling>({ since: int(1) }, 1)), null),
     regrouping: appended(nullable(struct<Regrouping>({ before }, 1)), null),
     clusterVersion: appended(nullable(int(FIRST_RECORDED_CLUSTER_VERSION, CLUSTER_VERSION)), null),
+    deletions: appended(nullable(list(struct<Deletion>(DELETION, 3), DELETIONS_MAX)), null),
   };
   return wireStruct(declaration, "layout.");
 }
@@ -288,7 +296,7 @@ function readDocument(fields: WireFields): LayoutDocument {
     throw badField("layout.assignment", `${counted(document.partitions, "list")} of owners`);
   }
   const tail = tailStruct(node).decode(fields.slice(FIELDS));
-  const { change, relabelling, regrouping, clusterVersion } = tail;
+  const { change, relabelling, regrouping, clusterVersion, deletions } = tail;
   if (format === FORMAT_WITH_CHANGE && change === null)
     throw badField("layout.change", "a rebalance");
   return {
@@ -298,6 +306,7 @@ function readDocument(fields: WireFields): LayoutDocument {
     ...(relabelling !== null && { relabelling }),
     ...(regrouping !== null && { regrouping }),
     ...(clusterVersion !== null && { clusterVersion }),
+    ...(deletions !== null && { deletions }),
   };
 }
 

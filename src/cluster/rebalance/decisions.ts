@@ -111,6 +111,7 @@ export class RebalanceDecisions {
       parent: "",
       namespaces: [],
       nextNamespaceId: 0,
+      deletions: undefined,
       change,
       // These change by themselves, and have no effect on placement.
       relabelling: undefined,

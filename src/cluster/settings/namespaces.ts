@@ -1,11 +1,14 @@
 /**
- * Creates and deletes namespaces, and enables their transactions, by deciding a new layout. That moves no data, so it
- * is allowed at any time.
+ * Creates and deletes namespaces, enables their transactions and reinstates their grants, by deciding a new layout.
+ * That moves no data, so it is allowed at any time.
  */
 
+import type { Grant } from "../../core/access/permit.ts";
 import type { NodeId } from "../../core/base/ids.ts";
+import { DELETIONS_MAX } from "../../core/base/limits.ts";
 import { PARTITION_KEY_DEPTH_MAX, type PartitionKeyRule } from "../../core/base/partition-key.ts";
 import type { Steps } from "../../core/base/steps.ts";
+import { deletionsNamed, withHeir, withoutUnusedDeletions } from "../../core/layout/deletions.ts";
 import type { LayoutDocument, NamespaceEntry, PlacementPolicy } from "../../core/layout/layout.ts";
 import { withNamespaceInSteps, withoutNamespace } from "../../core/layout/layout-rules.ts";
 import { checkKind, type NamespaceKind } from "../../core/layout/namespace-kind.ts";
@@ -42,7 +45,13 @@ type Proposal =
       readonly kind: NamespaceKind;
       readonly rule: PartitionKeyRule | null;
     }
-  | { readonly act: "delete" | "enable-transactions"; readonly name: string; readonly id: number };
+  | { readonly act: "delete" | "enable-transactions"; readonly name: string; readonly id: number }
+  | {
+      readonly act: "reinstate";
+      readonly name: string;
+      readonly id: number;
+      readonly deletedId: number;
+    };
 
 /** `done`: the namespace was created, changed or deleted. */
 interface Outcome {
@@ -71,6 +80,8 @@ const DELETE = 1;
 const CREATE_WITH_KIND = 2;
 const CREATE_WITH_RULE = 3;
 const ENABLE_TRANSACTIONS = 4;
+/** It names a deletion, so it is never sent below cluster version 9. */
+const REINSTATE = 5;
 const BY_NAME = 0;
 const BY_CONTENT = 1;
 
@@ -93,7 +104,10 @@ export const PROPOSE = controlMessage({
 
 export type NamespacesParts = Uses<
   "env" | "channel" | "self" | "layouts" | "members" | "proposer" | "decisions" | "adoptLayout"
->;
+> & {
+  /** Those of all tokens that are not revoked. Null if this node may lack some, or does not understand them. */
+  readonly grants: () => readonly Grant[] | null;
+};
 
 export class Namespaces {
   readonly #parts: NamespacesParts;
@@ -143,6 +157,12 @@ export class Namespaces {
     }
   }
 
+  async reinstateGrants(deletedId: number, { name, id }: NamespaceEntry): Promise<string | null> {
+    const { status, reason } = await this.#propose({ act: "reinstate", name, id, deletedId });
+    if (status === "done" || status === "exists") return null;
+    return status === "not-found" ? "The voter has another layout than this node: retry" : reason;
+  }
+
   /**
    * Deletes the namespace that has this name now. The proposal carries its id, so that a delayed proposal cannot delete
    * a newer namespace of the same name.
@@ -156,6 +176,7 @@ export class Namespaces {
     if (id === undefined) return "not-found";
     const { status, reason } = await this.#propose({ act: "delete", name, id });
     if (status === "done") return "deleted";
+    if (status === "conflict") return "too-many";
     // It existed and is gone. This node may have asked two voters, and the first one deleted it after all.
     if (status === "not-found" && idNow() === undefined) return "deleted";
     // Otherwise the name has been reused since. Only the caller knows whether to delete that namespace too.
@@ -191,12 +212,12 @@ export class Namespaces {
   }
 
   #decide(proposal: Proposal, deadlineMs: number): Promise<Outcome> {
-    const { env, layouts, proposer, decisions } = this.#parts;
+    const { env, layouts, proposer, decisions, grants } = this.#parts;
     return decisions.run(async () => {
       for (;;) {
         const current = layouts.current();
         if (current === undefined) return unavailable("This node has no layout yet");
-        const step = await inTurns(env.clock, apply(proposal, current));
+        const step = await inTurns(env.clock, apply(proposal, current, grants));
         if (layouts.current() !== current) continue;
         if (!("document" in step)) return step;
         const decision = await proposer.decide(step.document, deadlineMs);
@@ -210,12 +231,14 @@ export class Namespaces {
 function* apply(
   proposal: Proposal,
   current: AdoptedLayout,
+  grants: NamespacesParts["grants"],
 ): Steps<Outcome | { readonly document: LayoutDocument }> {
   const { document, hash } = current;
   if (proposal.act !== "create") {
     const entry = document.namespaces.find(({ id }) => id === proposal.id);
     if (entry === undefined) return { status: "not-found", reason: "" };
     if (proposal.act === "enable-transactions") return applyTransactions(entry, current);
+    if (proposal.act === "reinstate") return applyHeir(proposal.deletedId, entry, current);
   }
   const step =
     proposal.act === "create"
@@ -228,8 +251,32 @@ function* apply(
           proposal.rule,
         )
       : withoutNamespace(document, proposal.name, hash);
-  if (step.status === "next") return { document: step.document };
-  return { status: step.status, reason: "reason" in step ? step.reason : "" };
+  if (step.status !== "next")
+    return { status: step.status, reason: "reason" in step ? step.reason : "" };
+  return proposal.act === "create"
+    ? { document: step.document }
+    : withRoom(step.document, grants());
+}
+
+/** Keeps the list of deletions within its limit. */
+function withRoom(
+  next: LayoutDocument,
+  grants: readonly Grant[] | null,
+): Outcome | { readonly document: LayoutDocument } {
+  const document = grants === null ? next : withoutUnusedDeletions(next, grants);
+  const isFull = (document.deletions?.length ?? 0) > DELETIONS_MAX;
+  return isFull ? { status: "conflict", reason: "" } : { document };
+}
+
+function applyHeir(
+  deletedId: number,
+  heir: NamespaceEntry,
+  { document, hash }: AdoptedLayout,
+): Outcome | { readonly document: LayoutDocument } {
+  const deletion = deletionsNamed(document, heir.name).find(({ id }) => id === deletedId);
+  if (deletion === undefined) return { status: "not-found", reason: "" };
+  if (deletion.heir === heir.id) return { status: "exists", reason: "" };
+  return { document: withHeir(document, deletedId, heir.id, hash) };
 }
 
 function applyTransactions(
@@ -243,6 +290,8 @@ function applyTransactions(
 }
 
 function encodeProposal(proposal: Proposal): WireFields {
+  if (proposal.act === "reinstate")
+    return [REINSTATE, proposal.name, proposal.id, proposal.deletedId];
   if (proposal.act !== "create") {
     return [proposal.act === "delete" ? DELETE : ENABLE_TRANSACTIONS, proposal.name, proposal.id];
   }
@@ -257,10 +306,14 @@ function encodeProposal(proposal: Proposal): WireFields {
 
 /** @throws BadMessageError */
 function decodeProposal(fields: WireFields): Proposal {
-  const act = readInt(fields, 0, "propose.act", CREATE, ENABLE_TRANSACTIONS);
+  const act = readInt(fields, 0, "propose.act", CREATE, REINSTATE);
   const name = readString(fields, 1, "propose.name", NAME_CHARACTERS_MAX);
-  if (act === DELETE || act === ENABLE_TRANSACTIONS) {
+  if (act === DELETE || act === ENABLE_TRANSACTIONS || act === REINSTATE) {
     const id = readInt(fields, 2, "propose.id", 1, 0xffff_ffff);
+    if (act === REINSTATE) {
+      const deletedId = readInt(fields, 3, "propose.deletedId", 1, 0xffff_ffff);
+      return { act: "reinstate", name, id, deletedId };
+    }
     return { act: act === DELETE ? "delete" : "enable-transactions", name, id };
   }
   const choice = asFields(fields[2], "propose.policy", 2);

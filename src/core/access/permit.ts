@@ -21,6 +21,10 @@ export interface Grant {
   readonly namespace: string | null;
   /** Key prefix; "" matches all keys. */
   readonly prefix: string;
+  /** The grant is for the first namespace of its name with at least this id (layout/deletions.ts). Absent: 0. */
+  readonly firstId?: number;
+  /** Its namespace was deleted in the cluster whose backup the token came from, so it opens nothing here. */
+  readonly isVoid?: true;
 }
 
 declare const brand: unique symbol;
@@ -32,6 +36,10 @@ export interface Permit {
   readonly id: string | null;
   /** Null grants everything. */
   readonly grants: readonly Grant[] | null;
+  /** The token's other grants, whose namespaces were deleted. They only explain a refusal. */
+  readonly ended?: readonly Grant[];
+  /** That of the layout by which the grants were judged. Namespaces from this id on were created since. */
+  readonly nextNamespaceId?: number;
 }
 
 export const EVERYTHING = { id: null, grants: null } as Permit;
@@ -42,9 +50,13 @@ export const METRICS_ONLY: Permit = {
   grants: [{ allow: ["metrics"], namespace: null, prefix: "" }],
 };
 
-export function permitOf(id: string, grants: readonly Grant[]): Permit {
+export function permitOf(
+  id: string,
+  grants: readonly Grant[],
+  judged: Pick<Permit, "ended" | "nextNamespaceId"> = {},
+): Permit {
   const isAdmin = grants.some(({ allow }) => allow.includes("admin"));
-  return { id, grants: isAdmin ? null : grants } as Permit;
+  return { id, grants: isAdmin ? null : grants, ...judged } as Permit;
 }
 
 /** Whether any grant has the right, in any namespace. */

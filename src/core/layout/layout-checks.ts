@@ -15,6 +15,7 @@ import {
 } from "../base/limits.ts";
 import { own } from "../base/own.ts";
 import { checkRebalance } from "./change-checks.ts";
+import { checkDeletions } from "./deletions.ts";
 import type { Assignment, LayoutDocument } from "./layout.ts";
 import { checkMachineZones, distinctMachinesTest } from "./machine-checks.ts";
 import { checkKind } from "./namespace-kind.ts";
@@ -47,6 +48,7 @@ export function validateLayout(document: LayoutDocument): string | null {
     checkVoters(document) ??
     checkPolicies(document) ??
     checkNamespaces(document) ??
+    checkDeletions(document) ??
     checkAssignments(document) ??
     (document.change === null ? null : checkRebalance(document, document.change))
   );

@@ -294,7 +294,8 @@ export type NamespaceRemoval =
 
 /**
  * Removes a namespace permanently. Its id is never reused, so a new namespace of the same name starts empty. A policy
- * that becomes unused is removed too, or sixteen experiments would exhaust the policy limit.
+ * that becomes unused is removed too, or sixteen experiments would exhaust the policy limit. A layout that records a
+ * cluster version also records the deletion, which ends the namespace's grants.
  *
  * @param parentHash hex SHA-256 of the encoded `current`.
  */
@@ -325,6 +326,9 @@ export function withoutNamespace(
       policies,
       assignments,
       change,
+      ...(current.clusterVersion !== undefined && {
+        deletions: [...(current.deletions ?? []), { id: gone.id, name }],
+      }),
     },
   };
 }

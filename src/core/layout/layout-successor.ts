@@ -3,6 +3,7 @@
 import { own } from "../base/own.ts";
 import { checkRebalanceStep } from "./change-checks.ts";
 import { clusterVersionIn } from "./cluster-version.ts";
+import { checkDeletionChange } from "./deletions.ts";
 import type { LayoutDocument, NamespaceEntry } from "./layout.ts";
 import { checkOwnersLeft, validateLayout } from "./layout-checks.ts";
 import { areSameMembers } from "./layout-rules.ts";
@@ -32,7 +33,7 @@ export function legalSuccessor(
   if (next.partitions !== current.partitions) return "The number of partitions is fixed";
   if (current.formed && !next.formed) return "A formed cluster stays formed";
   if (clusterVersionIn(next) < clusterVersionIn(current)) return "The cluster version falls";
-  return validateLayout(next) ?? checkChange(current, next);
+  return validateLayout(next) ?? checkChange(current, next) ?? checkDeletionChange(current, next);
 }
 
 function checkChange(current: LayoutDocument, next: LayoutDocument): string | null {

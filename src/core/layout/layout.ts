@@ -50,6 +50,14 @@ export interface NamespaceEntry {
   readonly transactions?: true;
 }
 
+/** A deleted namespace. Its grants have ended, unless it has an heir (deletions.ts). */
+export interface Deletion {
+  readonly id: NamespaceId;
+  readonly name: string;
+  /** A later namespace of this name, for which an operator has reinstated the grants. */
+  readonly heir?: NamespaceId | undefined;
+}
+
 /** The owners of each partition, in clockwise ring order. Fewer than the policy requires while nodes are missing. */
 export type Assignment = readonly (readonly NodeId[])[];
 
@@ -144,6 +152,8 @@ export interface LayoutDocument {
   readonly regrouping?: Regrouping | undefined;
   /** Never falls. Absent until it first rises: read it with `clusterVersionIn` (cluster-version.ts). */
   readonly clusterVersion?: number | undefined;
+  /** Oldest first. Absent until a namespace is deleted under cluster version 9. */
+  readonly deletions?: readonly Deletion[] | undefined;
 }
 
 /** The version under which shards last moved; 0 if none ever has. */

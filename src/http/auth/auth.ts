@@ -6,6 +6,7 @@ import type { ClientAccess, TokenView } from "../../cluster/access/client-access
 import { parseToken } from "../../core/access/access-token.ts";
 import {
   EVERYTHING,
+  type Grant,
   hasRight,
   METRICS_ONLY,
   type Permit,
@@ -20,6 +21,8 @@ import {
   sealedBytes,
 } from "../../core/access/sealed-key.ts";
 import { utf8Encode } from "../../core/base/bytes.ts";
+import type { ActiveLayout } from "../../core/layout/active-layout.ts";
+import { hasEnded } from "../../core/layout/deletions.ts";
 import { sleep } from "../../env/worker.ts";
 import { forbidden } from "../../service/permissions.ts";
 import { notFormed, notReady, type Refusal } from "../../service/refusal.ts";
@@ -47,12 +50,13 @@ const BEARER = /^bearer +/i;
 export class Auth {
   readonly #deps: HttpDeps;
   readonly #access: ClientAccess;
-  /** Keyed by header value. Cleared whenever a token changes. */
+  /** Keyed by header value. Cleared whenever a token or the layout changes. */
   readonly #accepted = new Map<string, Accepted>();
   /** The most recent header: one string comparison is cheaper than a map lookup. */
   #lastHeader = "";
   #last: Accepted | undefined;
   #version = -1;
+  #layout: ActiveLayout | undefined;
 
   constructor(deps: HttpDeps) {
     this.#deps = deps;
@@ -158,10 +162,12 @@ export class Auth {
   }
 
   #permitOf(authorization: string): Permit {
-    if (this.#version !== this.#access.version) {
+    const layout = this.#deps.membership.layout();
+    if (this.#version !== this.#access.version || this.#layout !== layout) {
       this.#accepted.clear();
       this.#last = undefined;
       this.#version = this.#access.version;
+      this.#layout = layout;
     }
     const isLast = this.#last !== undefined && authorization === this.#lastHeader;
     const known = isLast ? this.#last : this.#accepted.get(authorization);
@@ -223,7 +229,14 @@ export class Auth {
         { headers: challenge("insufficient_scope") },
       );
     }
-    return { permit: permitOf(id, grants), expiresAtMs };
+    return { permit: this.#permitFor(id, grants), expiresAtMs };
+  }
+
+  #permitFor(id: string, grants: readonly Grant[]): Permit {
+    const document = this.#layout?.document;
+    const ended = grants.filter((grant) => hasEnded(document ?? {}, grant));
+    const valid = grants.filter((grant) => !ended.includes(grant));
+    return permitOf(id, valid, { ended, nextNamespaceId: document?.nextNamespaceId ?? 0 });
   }
 }
 

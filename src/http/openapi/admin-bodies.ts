@@ -167,6 +167,16 @@ export function storedTokensBody() {
   return object({ tokens: z.array(token, "a list of tokens") });
 }
 
+export function reinstateBody() {
+  const wantName = "the name of a namespace";
+  const id = () => integer(1, 0xffff_ffff);
+  return object({
+    namespace: z.string(wantName).refine((name) => parseNamespaceName(name).ok, wantName),
+    deletedId: id().describe("The id of the deleted namespace, as in the list of tokens."),
+    namespaceId: id().exactOptional().describe("412 unless the present namespace has this id."),
+  });
+}
+
 export function memberPositions() {
   const id = z.string("32 hex digits").regex(/^[0-9a-f]{32}$/);
   const position = object({ database: id, sequence: integer(0, Number.MAX_SAFE_INTEGER) });

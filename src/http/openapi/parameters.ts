@@ -222,7 +222,10 @@ export const HEADERS: Json = {
   "Gyre-Cluster": text("The id of the cluster."),
   "Gyre-Layout": text("The node's layout version, if the request named an older one."),
   "Gyre-Rate-Limit": text("The namespace's requestsPerSecondPerNode, if it has one."),
-  "Gyre-Tokens": text("Ids of access tokens that would also cover a new namespace of this name."),
+  "Gyre-Ended-Grants": text("The number of grants that the deletion has ended, of valid tokens."),
+  "Gyre-Tokens": text(
+    "Below cluster version 9: ids of access tokens that would also cover a new namespace of this name.",
+  ),
   "Gyre-Session": text("Only if the request had one. Send it with the session's next request."),
   "Gyre-Siblings": text("Number of live siblings."),
   "Gyre-Size": text("The length of the whole value in bytes, by which a client finds a cut body."),

@@ -1,6 +1,7 @@
 /** Creates, changes and deletes namespaces. Callers check the rights. All throw an HttpProblem or a Refusal. */
 import type { NamespaceSettings } from "../../cluster/settings/namespace-settings.ts";
 import { changeSettings } from "../../cluster/settings/settings-change.ts";
+import { DELETIONS_MAX } from "../../core/base/limits.ts";
 import type { PartitionKeyRule } from "../../core/base/partition-key.ts";
 import type { NamespaceEntry, PlacementPolicy } from "../../core/layout/layout.ts";
 import type { NamespaceKind } from "../../core/layout/namespace-kind.ts";
@@ -105,6 +106,11 @@ export async function deleteNamespace(deps: HttpDeps, name: string): Promise<voi
       return;
     case "not-found":
       throw namespaceNotFound(name);
+    case "too-many":
+      throw new HttpProblem(
+        "too_many_tokens",
+        `The cluster has reached its limit of ${DELETIONS_MAX} deleted namespaces that it remembers for their tokens. Nothing was deleted. Revoke tokens whose grants have ended: \`gyre token list\` shows them`,
+      );
     case "is-default":
       throw new HttpProblem("namespace_fixed", "Every cluster has the namespace `default`");
   }

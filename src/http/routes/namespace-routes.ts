@@ -37,6 +37,7 @@ import { json, response } from "../openapi/operation.ts";
 import { pathTail } from "../request/key-path.ts";
 import { readAdminBody } from "./admin-body.ts";
 import type { AdminSteps } from "./administer.ts";
+import { deletionHeaders } from "./ended-grants.ts";
 import {
   createNamespace,
   deleteNamespace,
@@ -46,9 +47,6 @@ import {
 } from "./namespace-changes.ts";
 import { adminRoute, type Route } from "./route.ts";
 import { grantJson } from "./token-routes.ts";
-
-/** Keeps the Gyre-Tokens header small. */
-const TOKENS_NAMED_MAX = 100;
 
 export const NAMESPACE_ROUTES: readonly Route[] = [
   adminRoute({
@@ -111,8 +109,9 @@ export const NAMESPACE_ROUTES: readonly Route[] = [
       id: "deleteNamespace",
       tag: "Namespaces",
       summary: "Delete a namespace and all its keys",
+      description: "This ends the grants that name it.",
       parameters: ["ns"],
-      responses: { 204: response("Deleted.", null, ["Gyre-Tokens"]) },
+      responses: { 204: response("Deleted.", null, ["Gyre-Ended-Grants", "Gyre-Tokens"]) },
       problems: [400, 403, 404, 409, 500, 503, 507],
     }),
   }),
@@ -217,23 +216,12 @@ async function put(deps: HttpDeps, req: HttpRequest, steps: AdminSteps): Promise
   );
 }
 
-/** Grants refer to a namespace by name, so these tokens would also give access to a new one of that name. */
-function tokensFor(deps: HttpDeps, namespace: string): Record<string, string> {
-  const nowMs = deps.env.clock.wallMs();
-  const ids = deps.access
-    .all()
-    .filter(({ isRevoked, expiresAtMs }) => !isRevoked && !isPast(expiresAtMs, nowMs))
-    .filter(({ grants }) => grants?.some((grant) => grant.namespace === namespace) === true)
-    .map(({ id }) => id);
-  return ids.length === 0 ? {} : { "gyre-tokens": ids.slice(0, TOKENS_NAMED_MAX).join(", ") };
-}
-
 async function remove(deps: HttpDeps, req: HttpRequest): Promise<Response> {
   const name = pathTail(req, NAMESPACES_PREFIX);
   const parsed = parseNamespaceName(name);
   if (!parsed.ok) throw badRequest(parsed.reason);
   await deleteNamespace(deps, name);
-  return emptyResponse(req, 204, { ...plainHeaders(req, null), ...tokensFor(deps, name) });
+  return emptyResponse(req, 204, { ...plainHeaders(req, null), ...deletionHeaders(deps, name) });
 }
 
 function exists(name: string): HttpProblem {
@@ -260,10 +248,6 @@ function kindAsked(
 /** The `metrics` right includes the settings of all namespaces. */
 export function maySeeSettings(permit: Permit, namespace: string): boolean {
   return hasRight(permit, "metrics") || mayEnter(permit, namespace);
-}
-
-function isPast(expiresAtMs: number, nowMs: number): boolean {
-  return expiresAtMs !== 0 && expiresAtMs <= nowMs;
 }
 
 function refuseNewPolicy(document: LayoutDocument, present: string, asked: PolicyChoice): void {

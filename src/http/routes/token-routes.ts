@@ -24,6 +24,7 @@ import { json, response } from "../openapi/operation.ts";
 import { pathTail } from "../request/key-path.ts";
 import { readAdminBody } from "./admin-body.ts";
 import type { AdminSteps } from "./administer.ts";
+import { endJson, REINSTATE_ROUTE } from "./ended-grants.ts";
 import { adminRoute, type Route } from "./route.ts";
 
 export const TOKEN_ROUTES: readonly Route[] = [
@@ -74,11 +75,12 @@ export const TOKEN_ROUTES: readonly Route[] = [
       problems: [400, 403, 404, 503, 507],
     }),
   }),
+  REINSTATE_ROUTE,
 ];
 
 function list(deps: HttpDeps, req: HttpRequest): Response {
   return jsonResponse(req, 200, {
-    tokens: deps.access.all().map(tokenJson),
+    tokens: deps.access.all().map((token) => tokenJson(deps, token)),
   } satisfies Api<"Tokens">);
 }
 
@@ -99,6 +101,8 @@ async function create(deps: HttpDeps, req: HttpRequest, { note }: AdminSteps): P
     namespace,
     prefix,
   }));
+  // With an outdated layout, a grant would be bound to a namespace that is already deleted.
+  await deps.refreshLayout();
   // A node discards its earlier state when it joins a cluster.
   if (membership.layout() === undefined) throw notFormed();
   const { random, crypto } = env;
@@ -177,14 +181,17 @@ function unreachedJson(
   return { away: named(away), tooOld: [], openAnyway: named(open) };
 }
 
-function tokenJson({ id, name, isRevoked, createdAtMs, expiresAtMs, grants }: TokenView) {
+function tokenJson(
+  deps: HttpDeps,
+  { id, name, isRevoked, createdAtMs, expiresAtMs, grants }: TokenView,
+) {
   return {
     id,
     name,
     created: createdAtMs / 1000,
     expires: expiresJson(expiresAtMs),
     revoked: isRevoked,
-    grants: grants?.map(grantJson) ?? null,
+    grants: grants?.map((grant) => ({ ...grantJson(grant), ...endJson(deps, grant) })) ?? null,
   };
 }
 

@@ -134,10 +134,11 @@ async function findTransactionNamespace(
   name: string,
   parent: Running,
 ): Promise<NamespaceView> {
-  const known = await findNamespace(parts, name, parent);
+  const { permit } = parent.operation;
+  const known = await findNamespace(parts, permit, name, parent);
   if (known.entry.transactions === true) return known;
   const isCurrent = (await refreshInTime(parts, parent)) && !parts.membership.lacksNamespaces();
-  const view = await findNamespace(parts, name, parent);
+  const view = await findNamespace(parts, permit, name, parent);
   if (view.entry.transactions === true) return view;
   if (view.entry.kind !== "atomic") {
     throw new Refusal(

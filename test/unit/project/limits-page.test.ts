@@ -77,6 +77,8 @@ const FIGURES: Readonly<Record<string, string>> = {
   "concurrent values (siblings) of a key": count(core.SIBLINGS_MAX),
   "[access tokens](../operations/access-tokens.md) that are not revoked": count(core.TOKENS_MAX),
   "grants of an access token": count(core.TOKEN_GRANTS_MAX),
+  "[deleted namespaces](../operations/access-tokens.md#when-a-namespace-is-deleted) that the cluster remembers for their grants":
+    count(core.DELETIONS_MAX),
   "name of an access token": count(core.TOKEN_NAME_CHARACTERS_MAX, "characters"),
   "all siblings of a key together": bytes(core.RECORD_BYTES_MAX),
   "expiry of a value": `year ${new Date(core.EXPIRES_AT_LAST_MS).getUTCFullYear()}`,

@@ -36,7 +36,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     encoding: ["base"],
     text: ["base"],
     access: PRIMITIVES,
-    layout: PRIMITIVES,
+    layout: [...PRIMITIVES, "access"],
     records: PRIMITIVES,
     intents: [...PRIMITIVES, "records"],
     atomic: [...PRIMITIVES, "records", "intents"],

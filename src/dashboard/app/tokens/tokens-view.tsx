@@ -1,6 +1,6 @@
 import type { Api } from "../../../http/openapi/api.ts";
 import { accessToken, getJson, sendJson, statusOf } from "../kit/api.ts";
-import type { GrantJson, Namespace } from "../kit/catalog.ts";
+import type { Namespace } from "../kit/catalog.ts";
 import { Dialog, openDialog } from "../kit/dialog.tsx";
 import { Login } from "../kit/login.tsx";
 import { Failure, Name, Table, Time } from "../kit/parts.tsx";
@@ -104,7 +104,7 @@ function Row(props: RowProps) {
   );
 }
 
-function GrantText({ allow, namespace, prefix }: GrantJson) {
+function GrantText({ allow, namespace, prefix, ended }: NonNullable<Token["grants"]>[number]) {
   return (
     <p>
       {allow.join(", ")}
@@ -116,7 +116,8 @@ function GrantText({ allow, namespace, prefix }: GrantJson) {
             <Name text={prefix} />
           </code>
         </>
-      )}
+      )}{" "}
+      {ended && <span class="badge">ended: its namespace was deleted</span>}
     </p>
   );
 }

@@ -27,6 +27,20 @@ test("a stored token has these bytes on every node, and is read back", () => {
   expect(decodeRow(encodeRow(ROW))).toEqual(ROW);
 });
 
+test("a grant's first namespace id is its fourth field, which is 0 if the grant is void", () => {
+  const [grant] = CONTENT.grants;
+  const bindings = [
+    [{ firstId: 7 }, "07"],
+    [{ isVoid: true }, "00"],
+  ] as const;
+  for (const [binding, last] of bindings) {
+    const content = { ...CONTENT, grants: [{ ...grant, ...binding }] };
+    const body = encodeContent(content);
+    expect(bytesToHex(body)).toMatch(new RegExp(`919491a472656164a473686f70a2612f${last}$`));
+    expect(decodeContent(body)).toEqual(content);
+  }
+});
+
 test("a token with fields from a later version has no grants here", () => {
   const { digest } = CONTENT;
   const grant = [["read"], "*", ""];
@@ -34,6 +48,7 @@ test("a token with fields from a later version has no grants here", () => {
     [digest, "", 1, 0, [grant], "only from this address"],
     [digest, "", 1, 0, [[["read", "watch"], "*", ""]]],
     [digest, "", 1, 0, [[...grant, "only at night"]]],
+    [digest, "", 1, 0, [[...grant, 7, 8]]],
   ];
   for (const fields of later) expect(decodeContent(encode(fields))).toMatchObject({ grants: null });
   expect(() => decodeContent(encode([digest, 7]))).toThrow("token.name");
