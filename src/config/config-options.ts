@@ -157,6 +157,9 @@ export const SERVE_OPTIONS = {
     help: "false: this new node waits until an operator admits it with `gyre cluster apply`",
     fallback: "true",
   }),
+  autoReplace: switchOption(
+    "With an empty directory, replace the dead member that had this node's peer address, if there is one",
+  ),
   replace: option({
     schema: NODE_NAME,
     want: "the id, address or host name of one member, such as 129b5f54 or gyre-3",

@@ -34,10 +34,17 @@ export interface ClusterConfig {
   readonly join: readonly string[];
   /** Further seed addresses, of nodes that create the cluster together if none of them has one. Default: none. */
   readonly founders?: readonly string[];
+  /**
+   * Without `join` and `founders`, the node is its cluster's only founder, so that it joins a surviving member that
+   * calls. Default: it creates a cluster at once.
+   */
+  readonly listensBeforeCreating?: boolean;
   /** Replaces FOUNDERS_LISTEN_MS. Only the simulator sets it. */
   readonly foundersListenMs?: number;
   /** False: a new node waits until an operator admits it to a formed cluster. Default: true. */
   readonly autoJoin?: boolean;
+  /** A new node at the peer address of a storage member acts as if `replace` named that member. Default: false. */
+  readonly autoReplace?: boolean;
   /** Names the dead member whose shards a new node takes over. Ignored once the node is a member. */
   readonly replace?: string;
   /** How many storage nodes or supervisors the cluster waits for before it accepts data. Used only by the creator. */

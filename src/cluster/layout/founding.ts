@@ -66,7 +66,11 @@ export class Founding {
   constructor(parts: FoundingParts) {
     const { env, config } = parts;
     this.#parts = parts;
-    this.#founders = config.founders ?? [];
+    const isSoleFounder =
+      config.listensBeforeCreating === true &&
+      config.join.length === 0 &&
+      config.role === "storage";
+    this.#founders = config.founders ?? (isSoleFounder ? [config.peerUrl] : []);
     this.#own = new Set([config.peerUrl]);
     this.#logLimiter = new LogLimiter(env.clock);
     if (this.isUsed) this.#reason = `no response yet from ${this.#founders.join(", ")}`;

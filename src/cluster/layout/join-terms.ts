@@ -97,10 +97,10 @@ function labelWaitOf(
  * The storage member whose address the newcomer has, typically after a restart with an empty disk. Adding the newcomer
  * would move shards between healthy nodes, and replacing the member later would move them back.
  */
-function formerAt(
+export function formerAt(
   { members, change }: LayoutDocument,
-  newcomer: MemberEntry,
-  known: KnownMembers,
+  newcomer: Pick<MemberEntry, "role" | "peerUrl">,
+  known: Pick<KnownMembers, "entryOf">,
 ): NodeId | undefined {
   if (newcomer.role !== "storage") return undefined;
   const isLost = (node: NodeId): boolean =>

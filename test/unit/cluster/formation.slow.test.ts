@@ -40,6 +40,29 @@ describe("formation", () => {
     expect(node.cluster.layout()?.version).toBe(1);
   });
 
+  test("a first node that listens before it creates a cluster does so if no member calls", async () => {
+    const world = new ClusterWorld();
+    const node = world.add({ listensBeforeCreating: true });
+    expect(node.clusterId).toBeUndefined();
+    await world.until(() => !node.cluster.refusesWrites(), 10_000, "it takes writes");
+  });
+
+  test.each([0, 1_000, 3_000, 60_000])(
+    "a first node that returns without its disk after %d ms joins the members that call it",
+    async (awayMs) => {
+      for (let seed = 1; seed <= 5; seed++) {
+        const world = await formedWorld(3, seed);
+        await world.runFor(10_000);
+        const [first = expect.unreachable()] = world.nodes;
+        world.kill(first);
+        await world.runFor(awayMs);
+        const fresh = world.add({ ...first.config, listensBeforeCreating: true });
+        await world.until(() => fresh.clusterId !== undefined, 30_000, "it is in a cluster");
+        expect([seed, fresh.clusterId]).toEqual([seed, first.clusterId]);
+      }
+    },
+  );
+
   test("six nodes form one cluster from one seed, and refuse writes until all six are in", async () => {
     const world = new ClusterWorld();
     for (let i = 0; i < 6; i++) world.add({ bootstrapExpect: 6 });

@@ -175,6 +175,12 @@ describe("configuration of serve", () => {
     expect(() => resolve({ flags })).toThrow("--advertise-peer");
   });
 
+  test("only a node that other machines can reach listens before it creates a cluster", () => {
+    const listens = (peerListen: string) =>
+      resolve({ flags: { peerListen, clusterSecretFile: "s" } }).node.listensBeforeCreating;
+    expect([listens("10.0.0.1:7071"), listens("127.0.0.1:7071")]).toEqual([true, undefined]);
+  });
+
   test("a network address is not advertised while --peer-listen is at its loopback default", () => {
     const environment = { GYRE_ADVERTISE_PEER: "http://10.0.0.1:7071" };
     expect(() => resolve({ environment })).toThrow("--peer-listen");

@@ -162,6 +162,29 @@ describe("a newcomer at the address of a storage member", () => {
     expect(shardsOf(fresh)).toBe(16);
   });
 
+  test("takes that member's place by itself with --auto-replace", async () => {
+    const { world, first, last } = await withData(3);
+    world.kill(last);
+    const fresh = world.add({ ...last.config, autoReplace: true });
+    await world.until(() => !isMember(last, first), 30_000, "replaced");
+    expect([shardsOf(fresh), layoutOf(first).members.length]).toEqual([16, 3]);
+  });
+
+  test("accepts no loss with --auto-replace", async () => {
+    const { world, first, last } = await withData(3, { copies: 1 });
+    world.kill(last);
+    const fresh = world.add({ ...last.config, autoReplace: true });
+    expect(await reasonOf(world, fresh, first)).toContain("--accept-loss");
+  });
+
+  test("at another address, replaces nobody with --auto-replace", async () => {
+    const { world, first, last } = await withData(3);
+    world.kill(last);
+    const fresh = world.add({ autoReplace: true });
+    await world.until(() => isMember(fresh, first), 60_000, "it has joined");
+    expect([isMember(last, first), layoutOf(first).change?.leaving]).toEqual([true, []]);
+  });
+
   test("joins once that member is removed", async () => {
     const { world, first, last } = await withData(4);
     world.kill(last);
