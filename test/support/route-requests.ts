@@ -20,6 +20,7 @@ export const ADMIN_REQUESTS: Readonly<Record<string, RouteRequest>> = {
   "POST /v1/cluster/backup/tokens": { body: '{"tokens":[]}' },
   "POST /v1/quarantine/drop": { body: JSON.stringify({ node: NODE_A, ids: [] }) },
   "POST /v1/tokens": { body: '{"grants":[{"allow":["read"],"namespace":"default"}]}' },
+  "POST /v1/grants/reinstate": { body: '{"namespace":"default","deletedId":2}' },
   [`POST ${CLOUDFLARE_NAMESPACES}`]: TITLE,
   [`PUT ${CLOUDFLARE_NAMESPACES}/{ns}`]: TITLE,
 };
