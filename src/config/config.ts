@@ -19,7 +19,7 @@ import {
 import { type PeerTlsOptions, peerTlsOf } from "./config-peer-tls.ts";
 import { explainSlip, findPathSlip, findSlip, type Slip } from "./config-slips.ts";
 import { isWildcard, type ListenAddress, urlOf } from "./config-values.ts";
-import { isLoopback } from "./loopback.ts";
+import { isLoopback, isLoopbackUrl } from "./loopback.ts";
 import type { NodeConfig } from "./node-config.ts";
 
 /** Everything needed to start a node, except the secrets, which the runtime reads from their file. */
@@ -151,7 +151,7 @@ function configOf(
       graceMs: values.graceMs,
       gossipIntervalMs: values.gossipIntervalMs,
       open: values.insecureAllowAnonymous,
-      loopbackOnly: isLoopback(values.listen.host),
+      loopbackOnly: isLoopbackOnly(values),
       // The certificate's name is not local, but says nothing of who reaches --listen.
       ...(https?.choosesUrl === true && listen !== null && { checksHost: isLoopback(listen.host) }),
     },
@@ -179,6 +179,11 @@ function configOf(
     suspiciousPaths: SERVE_OPTION_KEYS.flatMap((key) => findSuspiciousPath(key, sources, file)),
     warnings: variableWarnings(sources),
   };
+}
+
+/** A listener on loopback with a public address is behind a proxy, whose requests may look like local ones. */
+function isLoopbackOnly({ listen, advertise }: ServeValues): boolean {
+  return isLoopback(listen.host) && (advertise === undefined || isLoopbackUrl(advertise));
 }
 
 function variableWarnings({ environment }: ConfigSources): ConfigWarning[] {

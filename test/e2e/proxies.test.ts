@@ -197,7 +197,8 @@ function sharedNode(): ReturnType<typeof startNode> {
   return started;
 }
 
-async function startNode() {
+/** A node on loopback, in a new cluster without tokens. */
+async function startBareNode(flags: readonly string[]) {
   const directory = mkdtempSync(join(tmpdir(), "gyre-proxied-"));
   undoAtEnd.push(() => rmSync(directory, { recursive: true, force: true }));
   const [listen, peerListen] = await freePorts(2);
@@ -206,10 +207,17 @@ async function startNode() {
   const program = gyreCommand(E2E_RUNTIME);
   const node = new ServeNode("node", `http://${upstream}`, program, [
     ...["--data", data, "--listen", upstream, "--peer-listen", `127.0.0.1:${peerListen}`],
-    ...["--advertise", `https://${NAME}`],
+    ...flags,
   ]);
   undoAtEnd.push(() => node.stop());
   await node.ready(60_000);
+  return { upstream, node, data, program };
+}
+
+async function startNode() {
+  const { upstream, node, data, program } = await startBareNode(["--advertise", `https://${NAME}`]);
+  // A TCP proxy would pass this very request on, so the advertised name must close the node.
+  expect((await fetch(`${node.url}/v1/kv/default/k`)).status).toBe(401);
   const [command = "", ...args] = program;
   const create = ["token", "create", "app", "--namespace", "default", "--allow", "read,write"];
   const token = execFileSync(command, [...args, ...create, "--data", data, "--url", node.url], {
@@ -236,6 +244,40 @@ async function ageKey(name: string): Promise<void> {
     expect(put.status).toBe(204);
   }
 }
+
+describe("a node without tokens that was not told of its proxy", () => {
+  const [nginx, , caddy] = PROXIES;
+  const bareNginx = {
+    ...nginx,
+    args: (setup: NodeSetup) => {
+      const args = nginx.args(setup);
+      const file = join(setup.directory, "main.conf");
+      const bare = `location / { proxy_pass http://${setup.upstream}; proxy_http_version 1.0; }`;
+      writeFileSync(file, readFileSync(file, "utf8").replace(/location \/ \{[^}]*\}/, bare));
+      return args;
+    },
+  };
+  let bare: ReturnType<typeof startBareNode> | undefined;
+
+  // A remote client chooses its Host, and these two pass the check of host names.
+  const asWorker = ["/k", { host: "fake-host", "gyre-binding": "default" }] as const;
+  const asLocal = ["/v1/kv/default/k", { host: "localhost" }] as const;
+
+  for (const [name, proxy, [path, headers], status] of [
+    ["nginx", nginx, asWorker, 401],
+    ["Caddy", caddy, asLocal, 401],
+    // Bun.serve hides the HTTP version (docs/operations/access-tokens.md).
+    ["a bare proxy_pass", bareNginx, ["/v1/kv/default/k", {}], E2E_RUNTIME === "bun" ? 404 : 401],
+  ] as const) {
+    test.skipIf(proxy.program === undefined)(`responds ${status} through ${name}`, async () => {
+      bare ??= startBareNode([]);
+      const { upstream, node } = await bare;
+      const { ask } = await startProxy(proxy, newDirectory(), upstream);
+      expect((await ask(path, { headers })).statusCode).toBe(status);
+      expect((await fetch(`${node.url}/v1/kv/default/k`)).status).toBe(404);
+    });
+  }
+});
 
 describe.each(PROXIES)("a busy key behind $name", (proxy) => {
   test.skipIf(proxy.program === undefined)(

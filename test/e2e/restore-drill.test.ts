@@ -133,3 +133,20 @@ test("a node that a backup replaced while it was down serves again after the dri
     });
   }
 });
+
+// Last, because the token closes the live cluster.
+test("a drill of a cluster that has a token requires it too", async () => {
+  const headers = { authorization: `Bearer ${await cluster.createAdminToken()}` };
+  const backup = await ask(`${cluster.node(0).url}/v1/backups`, { method: "POST", headers });
+  backups[0] = jsonOf<{ path: string }>(backup).path;
+  const [clientPort = 0, peerPort = 0] = await freePorts(2);
+  const data = await restore(0, "closed", "--new-cluster", "closed");
+  const drill = start(data, clientPort, peerPort, "");
+  await drill.ready(120_000);
+  const url = `${drill.url}/v1/kv/default/key`;
+  expect((await ask(url)).status).toBe(401);
+  await until("the value to be served", async () => {
+    return (await ask(url, { headers })).status === 200 || undefined;
+  });
+  expect((await ask(url)).status).toBe(401);
+});

@@ -100,7 +100,7 @@ async function withBackup<T>(
   }).finally(() => backup.close());
 }
 
-/** Everything that can be refused is checked before the first write. Tokens come last: they may revoke the one in use. */
+/** Everything that can be refused is checked before the first write. Tokens come last: they may revoke ours. */
 async function run(
   session: Session,
   backup: Backup,

@@ -106,8 +106,10 @@ function outdated({ members, commandLine }: Examined): Finding[] {
 
 function open({ cluster, members, commandLine }: Examined): Finding | null {
   if (!cluster.isOpen) return null;
-  // The HTTPS listener is never open.
-  const isLocalOnly = members.every(({ url, https }) => url === "" || isLocal(url) || https);
+  // The HTTPS listener is never open. A node of 0.8.0 is, even behind a proxy.
+  const isLocalOnly =
+    (cluster.clusterVersion ?? 0) >= 9 ||
+    members.every(({ url, https }) => url === "" || isLocal(url) || https);
   return {
     check: "access",
     severity: isLocalOnly ? "warning" : "serious",

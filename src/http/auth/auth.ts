@@ -30,6 +30,7 @@ import type { HttpDeps } from "../message/deps.ts";
 import { httpDate } from "../message/http-date.ts";
 import type { HttpRequest } from "../message/http-request.ts";
 import { challenge, HttpProblem } from "../message/problem.ts";
+import { signOfProxy } from "./direct-request.ts";
 
 /**
  * What a route requires: a right, any valid token, or a right even on an open node. Rights on keys are checked later,
@@ -46,6 +47,8 @@ interface Accepted {
 /** Size of the cache of accepted Authorization headers. It is cleared when full. */
 const ACCEPTED_MAX = 1_000;
 const BEARER = /^bearer +/i;
+const HOW_TO_GET_IN =
+  "send it as `Authorization: Bearer gyre_...`. `gyre token create` makes one; for the first, run it beside a node with `--cluster-secret-file FILE` or `--data DIR`";
 
 export class Auth {
   readonly #deps: HttpDeps;
@@ -89,20 +92,22 @@ export class Auth {
   #authorize(req: HttpRequest, access: Access): Permit {
     if (req.isHost) return EVERYTHING;
     const authorization = req.headers.get("authorization");
-    if (access === "admin-always") return this.#authorizeAlways(authorization ?? "", "admin");
-    if (access === "backup-always") return this.#authorizeAlways(authorization ?? "", "backup");
+    if (access === "admin-always") return this.#authorizeAlways(req, authorization ?? "", "admin");
+    if (access === "backup-always")
+      return this.#authorizeAlways(req, authorization ?? "", "backup");
     if (req.isHttps && !isAccessToken(authorization ?? "")) {
       throw noAccessToken(
         authorization ?? "",
-        "HTTPS requires an access token, even in an open cluster: send it as `Authorization: Bearer gyre_...`. `gyre token create` makes one; for the first, run it beside a node with `--cluster-secret-file FILE` or `--data DIR`",
+        `HTTPS requires an access token, even in an open cluster: ${HOW_TO_GET_IN}`,
       );
     }
-    const permit = authorization === null ? this.#anonymous() : this.#permitOf(authorization);
+    const permit =
+      authorization === null ? this.#anonymous(req) : this.#permitOf(req, authorization);
     if (access === "any-token" || hasRight(permit, access)) return permit;
     throw forbidden(permit, access, "anywhere");
   }
 
-  #authorizeAlways(authorization: string, right: Right): Permit {
+  #authorizeAlways(req: HttpRequest, authorization: string, right: Right): Permit {
     if (!isAccessToken(authorization)) {
       throw noAccessToken(
         authorization,
@@ -111,7 +116,7 @@ export class Auth {
     }
     const sealed = parseSealedKey(tokenIn(authorization), "client-tokens");
     if (sealed !== undefined) return this.#verifySealed(sealed, "client-tokens");
-    const permit = this.#permitOf(authorization);
+    const permit = this.#permitOf(req, authorization);
     if (hasRight(permit, right)) return permit;
     throw forbidden(permit, right, "anywhere");
   }
@@ -138,16 +143,26 @@ export class Auth {
     return this.#access.isOpenAnyway && !isAccessToken(req.headers.get("authorization") ?? "");
   }
 
-  /** @throws HttpProblem 401; Refusal 503 when this node does not know whether it is open. */
-  #anonymous(): Permit {
+  /**
+   * The rule for requests without a token, on every interface: they are served if the operator has opened this node, or
+   * if they come directly from this machine while the cluster is open.
+   * @throws HttpProblem 401; Refusal 503 when this node does not know whether it is open.
+   */
+  #anonymous(req: HttpRequest): Permit {
     if (this.#access.isOpenAnyway) return EVERYTHING;
     switch (this.#access.openness()) {
-      case "open":
-        return EVERYTHING;
+      case "open": {
+        const sign = signOfProxy(req);
+        if (sign === null) return EVERYTHING;
+        throw noAccessToken(
+          req.headers.get("authorization") ?? "",
+          `This request requires an access token, because it does not seem to come directly from the node's machine (${sign}): ${HOW_TO_GET_IN}. To serve everybody without one, start the node with --insecure-allow-anonymous`,
+        );
+      }
       case "closed":
         throw noAccessToken(
           "",
-          "This node requires an access token: send it as `Authorization: Bearer gyre_...`; `gyre token create` makes one",
+          `This node requires an access token, because its cluster has one or is meant to be reached from other machines: ${HOW_TO_GET_IN}`,
         );
       case "unknown":
         throw this.#unknown();
@@ -161,7 +176,7 @@ export class Auth {
     );
   }
 
-  #permitOf(authorization: string): Permit {
+  #permitOf(req: HttpRequest, authorization: string): Permit {
     const layout = this.#deps.membership.layout();
     if (this.#version !== this.#access.version || this.#layout !== layout) {
       this.#accepted.clear();
@@ -177,7 +192,7 @@ export class Auth {
       return known.permit;
     }
     // The header may be meant for a proxy with its own login.
-    if (!isAccessToken(authorization)) return this.#foreignHeader(authorization);
+    if (!isAccessToken(authorization)) return this.#foreignHeader(req, authorization);
     const sealed = parseSealedKey(tokenIn(authorization), "metrics");
     if (sealed !== undefined) return this.#verifySealed(sealed, "metrics");
     const accepted = this.#accept(authorization);
@@ -186,8 +201,9 @@ export class Auth {
     return accepted.permit;
   }
 
-  #foreignHeader(authorization: string): Permit {
-    if (this.#access.isOpenAnyway || this.#access.openness() !== "closed") return this.#anonymous();
+  #foreignHeader(req: HttpRequest, authorization: string): Permit {
+    if (this.#access.isOpenAnyway || this.#access.openness() !== "closed")
+      return this.#anonymous(req);
     throw noAccessToken(
       authorization,
       "The Authorization header holds no access token: want `Bearer ` and the token that `gyre token create` printed",

@@ -26,8 +26,8 @@ export interface OriginGuard {
  * (DNS rebinding) nor send it writes (CSRF). The dashboard shares the node's origin; `--cors-origin` allows others.
  *
  * By default, host names are checked only while the node advertises a loopback address. Any other address means that it
- * was put on a network on purpose, behind names that it cannot know. The HTTPS listener serves every name: it trusts
- * nobody without a token.
+ * was put on a network on purpose, behind names that it cannot know, and then it needs a token. So does the HTTPS
+ * listener, which serves every name.
  */
 export function createOriginGuard(options: {
   readonly ownUrl: string;
@@ -90,7 +90,7 @@ export function createOriginGuard(options: {
 }
 
 /** workerd's KV binding always names this host. A page could be served under it too, but cannot omit User-Agent. */
-function isWorkerd(host: string, headers: HeaderReader): boolean {
+export function isWorkerd(host: string, headers: HeaderReader): boolean {
   if (host !== "fake-host" || headers.get(BINDING_HEADER) === null) return false;
   return headers.get("user-agent") === null && headers.get("origin") === null;
 }
@@ -118,6 +118,11 @@ function hostnameOf(authority: string): string {
   const port = authority.lastIndexOf(":");
   const hasPort = port !== -1 && !authority.endsWith("]");
   return hasPort ? authority.slice(0, port) : authority;
+}
+
+/** Whether a Host header names this machine by a loopback name or address. */
+export function isLocalHost(host: string): boolean {
+  return isLocalName(hostnameOf(host.toLowerCase()));
 }
 
 function isLocalName(name: string): boolean {

@@ -135,6 +135,7 @@ export class RequestRelay {
   #headOf(req: HttpRequest, nowMs: number, isAtomic: boolean): RequestHead {
     let flags = 0;
     if (req.isHttps) flags |= FLAG.isHttps;
+    if (req.isHttp10) flags |= FLAG.isHttp10;
     if (req.isHost) flags |= FLAG.isHost;
     // Only where the service would ask, because asking prolongs the time in which requests count as old.
     if (isAtomic && !isRead(req) && mayPredatePause(req)) flags |= FLAG.mayPredatePause;

@@ -29,6 +29,7 @@ export const FLAG = {
   mayPredatePause: 4,
   /** That member could serve it too. */
   isCallerReady: 8,
+  isHttp10: 16,
 } as const;
 
 export type ResponseHead = readonly [

@@ -88,6 +88,7 @@ function requestOf(
     relayMs: call.ageMs,
     isHost: (flags & FLAG.isHost) !== 0,
     isHttps: (flags & FLAG.isHttps) !== 0,
+    isHttp10: (flags & FLAG.isHttp10) !== 0,
     backlog: (flags & FLAG.mayPredatePause) === 0 ? backlog : ALWAYS_OLD,
     respond: keepParts,
     env,

@@ -164,7 +164,11 @@ export class Relay {
 
   #forward(incoming: IncomingMessage, outgoing: ServerResponse): Promise<IncomingMessage> {
     return new Promise((resolve, reject) => {
-      const { method, headers } = incoming;
+      const { method } = incoming;
+      // The nodes have no tokens, and would refuse the headers of a proxy in front of this relay.
+      const headers = Object.fromEntries(
+        Object.entries(incoming.headers).filter(([name]) => !/^(?:via$|x-forwarded-)/.test(name)),
+      );
       const path = incoming.url?.slice(this.#path.length);
       const upstream = request(
         this.#nodeUrl,

@@ -92,6 +92,17 @@ describe("configuration of serve", () => {
     expect(() => resolve({ flags: { cacheBytes: given } })).toThrow("--cache-bytes");
   });
 
+  test.each([
+    ["https://gyre.example", false],
+    ["http://10.0.0.1:7070", false],
+    ["http://localhost.example", false],
+    ["http://127.0.0.1:8080/gyre", true],
+    ["http://[::1]:7070", true],
+    ["http://gyre.localhost", true],
+  ])("a listener on loopback that advertises %s is only local: %j", (advertise, loopbackOnly) => {
+    expect(resolve({ flags: { advertise } }).node).toMatchObject({ open: false, loopbackOnly });
+  });
+
   test("a client listener beyond loopback takes tokens only, unless the operator accepts anonymous clients", () => {
     const flags = { listen: "0.0.0.0:7070", advertise: "http://10.0.0.1:7070" };
     expect(resolve({ flags }).node).toMatchObject({ open: false, loopbackOnly: false });

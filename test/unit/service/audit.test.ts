@@ -40,7 +40,7 @@ test("a change names who made it, in which request, and the fields before and af
     requestId: response.headers.get("x-request-id"),
     outcome: "ok",
     status: 200,
-    address: "192.0.2.7",
+    address: "127.0.2.7",
     changes: '{"bytesMax":9,"protected":true}',
     before: '{"bytesMax":5,"protected":false}',
   });
@@ -82,8 +82,8 @@ test("auditWrites logs each write of a request or a batch, and no read", async (
   await call("POST", "/v1/batch/default", { ops: [{ op: "delete", key: "a" }] });
   const write = { target: "default", key: "a", tokenId, tokenName: "ops", outcome: "ok" };
   expect(world.audits.slice(1)).toEqual([
-    { action: "key.put", ...write, address: "192.0.2.7" },
-    { action: "key.delete", ...write, address: "192.0.2.7" },
+    { action: "key.put", ...write, address: "127.0.2.7" },
+    { action: "key.delete", ...write, address: "127.0.2.7" },
   ]);
 });
 
@@ -137,7 +137,7 @@ test("a denied administrative request names its action and target, before any fl
   await call("DELETE", `/v1/tokens/${tokenId}`, undefined, web);
   await call("DELETE", "/client/v4/accounts/a/storage/kv/namespaces/blog", undefined, web);
   world.service.audit.flush();
-  const refusal = { action: "token.refuse", count: 1, address: "192.0.2.7" };
+  const refusal = { action: "token.refuse", count: 1, address: "127.0.2.7" };
   expect(world.audits.slice(0, 4)).toMatchObject([
     { ...refusal, attempted: "namespace.delete", target: "n0", tokenId: null },
     { ...refusal, attempted: "namespace.delete", target: "shop", code: "forbidden" },
@@ -157,7 +157,7 @@ test("an event has the end of X-Forwarded-For beside the address of the connecti
   const headers = { ...bearer(token), "x-forwarded-for": `${"x".repeat(200)}, 198.51.100.1` };
   await world.call("DELETE", "/v1/namespaces/none", { headers });
   const forwardedFor = `${"x".repeat(114)}, 198.51.100.1`;
-  expect(world.audits).toMatchObject([{ address: "192.0.2.7", forwardedFor }]);
+  expect(world.audits).toMatchObject([{ address: "127.0.2.7", forwardedFor }]);
 });
 
 test("a logger without a method for audit events gets them as info", () => {

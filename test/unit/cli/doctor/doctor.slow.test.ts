@@ -162,7 +162,17 @@ test("an open cluster without a backup", async () => {
   expect(await (await start(undefined, REGIONS, true)).examine()).toEqual(
     like(/^warning access: .* every local program /, /^warning backup: No cluster backup/),
   );
-  const { examine } = await start(configured({ url: "https://gyre.example" }), REGIONS, true);
+  const url = "https://gyre.example";
+  const today = await start(configured({ url }), REGIONS, true);
+  expect(await today.examine("--ignore", "backup")).toEqual(like(/^warning access: /));
+  // Its members may be of 0.8.0, which serves a proxy's requests.
+  const { examine: all } = await start(
+    configured({ url, holdsClusterVersion: true }),
+    REGIONS,
+    true,
+  );
+  const examine = async (...flags: string[]) =>
+    (await all(...flags)).filter((finding) => finding.includes(" access: "));
   expect(await examine("--ignore", "backup")).toEqual(like(/^serious access: .* anyone who/));
   expect(await examine("--ignore", "backup,access")).toEqual([]);
 });

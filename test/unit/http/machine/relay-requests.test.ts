@@ -100,6 +100,10 @@ describe("a request for another member's key", () => {
       [path, { headers: { "if-none-match": written.get("etag") ?? "" } }, 304],
       [path, { headers: { authorization: "Bearer gyre_wrong" } }, 401],
       [path, { info: { isHttps: true } }, 401],
+      [path, { info: { isHttp10: true } }, 401],
+      [path, { info: { addressOf: () => "192.0.2.7" } }, 401],
+      [path, { headers: { "x-forwarded-for": "192.0.2.7" } }, 401],
+      [path, { headers: { host: "192.0.2.1" } }, 401],
       [`${path}?ttl=5`, {}, 400],
       [path, { headers: { "if-none-match": "*" }, body: "other" }, 412],
       [`${path}?add=1`, { method: "POST" }, 405],
@@ -133,9 +137,9 @@ describe("a request for another member's key", () => {
     const path = await pathOfSecond("k", "audited");
     const foreign = { headers: { origin: "https://other.example" }, body: "v" };
     expect((await machine.send(0, path, foreign)).status).toBe(403);
-    const info = { addressOf: () => "192.0.2.7" };
+    const info = { addressOf: () => "127.0.2.7" };
     await machine.send(0, path, { body: "v", info });
-    expect(machine.audits.at(-1)).toMatchObject({ address: "192.0.2.7" });
+    expect(machine.audits.at(-1)).toMatchObject({ address: "127.0.2.7" });
   });
 
   test("goes where its partition key points", async () => {
