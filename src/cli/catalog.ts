@@ -40,6 +40,8 @@ const NAMESPACE: Table<CommandEntry> = {
   create: async () => (await import("./operate/namespace.ts")).namespaceCreateCommand,
   set: async () => (await import("./operate/namespace.ts")).namespaceSetCommand,
   "delete|del|rm": async () => (await import("./operate/namespace.ts")).namespaceDeleteCommand,
+  "abandon-restore": async () =>
+    (await import("./operate/abandon-restore.ts")).abandonRestoreCommand,
 };
 
 const TOKEN: Table<CommandEntry> = {

@@ -252,7 +252,8 @@ function namespaceOf(fields: WireFields): NamespaceId {
  * never rebalanced does not record that, and the namespace may have been deleted.
  *
  * A namespace with transactions always needs the current version. The sender of an older one may not know that they
- * were enabled, and must not get rows with intents.
+ * were enabled, and must not get rows with intents. So does one that is closed for a restore, or the sender would go on
+ * serving it.
  */
 function isSameRing(
   held: ActiveLayout,
@@ -261,7 +262,7 @@ function isSameRing(
 ): boolean {
   if (held.moved === 0 || version < held.moved || namespace === undefined) return false;
   const entry = held.namespaceById(namespace);
-  return entry !== undefined && entry.transactions !== true;
+  return entry !== undefined && entry.transactions !== true && entry.restoring === undefined;
 }
 
 export function notOwner(route: Route): PeerError {

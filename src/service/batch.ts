@@ -41,7 +41,7 @@ import { checkQuota } from "./quota.ts";
 import { receiptOr } from "./receipts.ts";
 import { invalid, overloaded, Refusal, refusalOf } from "./refusal.ts";
 import {
-  findNamespace,
+  findOpenNamespace,
   type KeyTarget,
   keyRequest,
   keyTarget,
@@ -124,7 +124,7 @@ export async function runBatch<Result>(
   const session = sessionOf(parts, input);
   const source = input.open();
   const queuedMs = parent.waitedMs;
-  const view = await findNamespace(parts, permit, input.namespace, parent);
+  const view = await findOpenNamespace(parts, permit, input.namespace, parent);
   const lookupMs = parent.waitedMs - queuedMs;
   const reads = termsOf(source.reads, view, "r");
   const writes = termsOf(source.writes, view, "w");

@@ -12,7 +12,13 @@ import type { ListOperation } from "./operation.ts";
 import type { ServiceParts } from "./parts.ts";
 import { invalid, refusalOfFailure } from "./refusal.ts";
 import type { CursorRange } from "./sealer.ts";
-import { checkAtomicConsistency, checkCount, findNamespace, sessionOf } from "./targets.ts";
+import {
+  checkAtomicConsistency,
+  checkCount,
+  closedMeanwhile,
+  findOpenNamespace,
+  sessionOf,
+} from "./targets.ts";
 
 export interface Page {
   readonly kind: "page";
@@ -63,12 +69,7 @@ export async function listPage(
 ): Promise<Page> {
   const { permit, namespace, start, end, withValues } = running.operation;
   const session = sessionOf(parts, input);
-  const { entry, settings } = await findNamespace(
-    parts,
-    running.operation.permit,
-    namespace,
-    running,
-  );
+  const { entry, settings } = await findOpenNamespace(parts, permit, namespace, running);
   const range = { namespace: entry.id, start, end, reverse: input.reverse ?? false };
   const asked = input.limit ?? LIST_LIMIT_MAX;
   checkCount("limit", asked, LIST_LIMIT_MAX);
@@ -96,6 +97,8 @@ export async function listPage(
       timeoutMs: running.leftMs(parts.requestTimeoutMs),
       session,
     });
+    const closed = closedMeanwhile(parts.membership, entry, permit, false);
+    if (closed !== null) throw closed;
     if (outcome.status !== "ok") throw refusalOfFailure(outcome, entry.name);
     for (const key of outcome.keys) keys.push(visibleKey(permit, entry, key));
     running.noteFill(outcome.complete ? keys.length / asked : limit / asked);

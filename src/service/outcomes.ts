@@ -23,7 +23,7 @@ import { atomicConditionsHold } from "./receipts.ts";
 import { quotaWasExceeded, type Refusal, refusalOfFailure } from "./refusal.ts";
 import type { Sealer } from "./sealer.ts";
 import { holdersOfWrite, isRingStill } from "./session-holders.ts";
-import type { KeyTarget } from "./targets.ts";
+import { closedMeanwhile, type KeyTarget } from "./targets.ts";
 
 /** The revision in the context of an atomic key that has no value, for whatever reason. */
 const SEEN_ABSENT = 0;
@@ -75,6 +75,8 @@ export function readOutcome(
   before: Session | null,
   found: GetOutcome,
 ): ReadOutcome {
+  const closed = closedMeanwhile(parts.membership, target.entry, target.operation.permit, false);
+  if (closed !== null) return closed;
   if (found.status !== "ok") return refusalOfFailure(found, target.entry.name);
   if (before === null || target.entry.kind === "atomic") {
     return { kind: "read", target, found, session: before };
@@ -101,6 +103,8 @@ export function writeOutcome(
   // Also after a failure: the write may be stored all the same, or its condition has shown that the key has changed.
   staleCache.evict(target.key);
   if (target.settings.auditWrites) auditWrite(audit, target, done);
+  const closed = closedMeanwhile(membership, target.entry, target.operation.permit, true);
+  if (closed !== null) return closed;
   if (done.status !== "ok") return failedWrite(target, request, done);
   const { deleted, expiresAtMs } = request.content;
   if (before === null || target.entry.kind === "atomic" || done.stamp === 0) {
@@ -124,6 +128,8 @@ export function changeOutcome(
 ): ChangedOutcome {
   staleCache.evict(target.key);
   if (target.settings.auditWrites) auditWrite(audit, target, done);
+  const closed = closedMeanwhile(membership, target.entry, target.operation.permit, true);
+  if (closed !== null) return closed;
   if (before !== null && done.status === "added" && done.share !== undefined) {
     const isStill = isRingStill(membership.layout()?.document, before);
     const holders = holdersOfWrite(request.consistency, done.acks, isStill);

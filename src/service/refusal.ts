@@ -2,6 +2,7 @@
 import type { AtomicRefusal } from "../core/atomic/operations.ts";
 import { counted } from "../core/base/counted.ts";
 import type { NamespaceEntry } from "../core/layout/layout.ts";
+import { closedText } from "../core/layout/namespace-restore.ts";
 import type { AckCounts } from "../core/layout/quorum.ts";
 import { DiskFullError } from "../env/disk.ts";
 import { DiskFaultError, OpenFilesError } from "../env/files.ts";
@@ -16,6 +17,7 @@ export type RefusalCode =
   | "invalid_cursor"
   | "forbidden"
   | "namespace_not_found"
+  | "namespace_restoring"
   | "plain_namespace"
   | "transactions_disabled"
   | "too_many_siblings"
@@ -156,6 +158,13 @@ export function namespaceNotFound(namespace: string): Refusal {
   const refusal = new Refusal("namespace_not_found", `There is no namespace "${namespace}"`);
   refusal.namespace = namespace;
   return refusal;
+}
+
+/** `indeterminate` for a write that was under way when this node learned of the restore. */
+export function namespaceRestoring(namespace: string, indeterminate = false): Refusal {
+  const effect = indeterminate ? "The write may or may not have been stored" : "Nothing was done";
+  const message = `${closedText(namespace)}. ${effect}; see \`gyre status\``;
+  return new Refusal("namespace_restoring", message, { indeterminate });
 }
 
 /** The refusal of a transaction that one of its operations has caused. */

@@ -15,7 +15,14 @@ import type { NamespaceInput, Options } from "./inputs.ts";
 import type { KeyOperation } from "./operation.ts";
 import type { ServiceParts } from "./parts.ts";
 import { confirmNamespace } from "./permissions.ts";
-import { invalid, namespaceNotFound, notFormed, notReady, type Refusal } from "./refusal.ts";
+import {
+  invalid,
+  namespaceNotFound,
+  namespaceRestoring,
+  notFormed,
+  notReady,
+  type Refusal,
+} from "./refusal.ts";
 
 /** A namespace as this node currently knows it. */
 export interface NamespaceView {
@@ -51,10 +58,49 @@ export function locateKey(
   const { namespace, permit } = running.operation;
   const session = sessionOf(parts, input);
   const known = knownNamespace(parts, permit, namespace);
-  if (known !== null) return keyTarget(parts, known, running, session);
-  return findNamespace(parts, permit, namespace, running).then((view) =>
+  if (known !== null) {
+    demandOpen(known.entry, permit);
+    return keyTarget(parts, known, running, session);
+  }
+  return findOpenNamespace(parts, permit, namespace, running).then((view) =>
     keyTarget(parts, view, running, session),
   );
+}
+
+/** As `findNamespace`, for an operation that reads or writes its keys. @throws Refusal */
+export async function findOpenNamespace(
+  parts: ServiceParts,
+  permit: Permit,
+  name: string,
+  running?: Running,
+): Promise<NamespaceView> {
+  const view = await findNamespace(parts, permit, name, running);
+  demandOpen(view.entry, permit);
+  return view;
+}
+
+function demandOpen(entry: NamespaceEntry, permit: Permit): void {
+  if (isClosedTo(entry, permit)) throw namespaceRestoring(entry.name);
+}
+
+function isClosedTo({ restoring }: NamespaceEntry, { restore }: Permit): boolean {
+  return restoring !== undefined && restoring !== restore;
+}
+
+/**
+ * The refusal that replaces an operation's result, if its namespace was closed while it ran; otherwise null. A node
+ * that has missed the closing learns of it from the replicas during a request, whose result may then lack keys.
+ */
+export function closedMeanwhile(
+  membership: ServiceParts["membership"],
+  { id, name }: NamespaceEntry,
+  permit: Permit,
+  isWrite: boolean,
+): Refusal | null {
+  const entry = membership.layout()?.namespaceById(id);
+  return entry !== undefined && isClosedTo(entry, permit)
+    ? namespaceRestoring(name, isWrite)
+    : null;
 }
 
 /** REQUIRES: the view is of the operation's namespace. */

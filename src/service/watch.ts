@@ -16,7 +16,15 @@ import type { WatchInput } from "./inputs.ts";
 import type { WatchOperation } from "./operation.ts";
 import type { ServiceParts } from "./parts.ts";
 import { authorize } from "./permissions.ts";
-import { invalid, namespaceNotFound, notFormed, notReady, overloaded, Refusal } from "./refusal.ts";
+import {
+  invalid,
+  namespaceNotFound,
+  namespaceRestoring,
+  notFormed,
+  notReady,
+  overloaded,
+  Refusal,
+} from "./refusal.ts";
 import { checkCount, findNamespace } from "./targets.ts";
 
 /** A watch that has passed every check. It costs nothing until it is opened. */
@@ -134,6 +142,8 @@ function refusalOfEnd(why: WatchEnd, namespace: string): Refusal {
       return namespaceNotFound(namespace);
     case "namespace-renewed":
       return notReady(`The namespace "${namespace}" was deleted and recreated. Watch it again`);
+    case "namespace-closed":
+      return namespaceRestoring(namespace);
     case "no-majority":
       return new Refusal(
         "quorum_not_reached",

@@ -14,6 +14,7 @@ import {
   type SessionFlags,
 } from "./backup-session.ts";
 import { CompleteReads, reportSuccess } from "./complete-reads.ts";
+import { describeBeingRestored, wasBeingRestored } from "./whole-namespaces.ts";
 
 const PROGRESS_STEPS = 1000;
 const RESUME = "run the command again, with --resume to keep what it has read if possible";
@@ -63,12 +64,17 @@ async function run(session: Session, directory: string, flags: BackupFlags): Pro
   const tokens = await reads.tokens(last.value);
   output.addGaps([...last.gaps, ...tokens.gaps]);
   const manifest = await output.finish(last.value, tokens.value);
-  await session.platform.stderr.write(describeLeftOut(manifest, first.value, last.value));
+  await session.platform.stderr.write(describeLeftOut(manifest, output, first.value, last.value));
   return manifest;
 }
 
 /** "" if the backup holds every namespace that this run has seen. */
-function describeLeftOut({ namespaces }: Manifest, first: Catalog, last: Catalog): string {
+function describeLeftOut(
+  { namespaces }: Manifest,
+  { state }: BackupOutput,
+  first: Catalog,
+  last: Catalog,
+): string {
   const lacks = (all: readonly Namespace[], { id }: Namespace) => !all.some((one) => one.id === id);
   const held = namespaces.map(({ namespace }) => namespace);
   const line =
@@ -77,7 +83,11 @@ function describeLeftOut({ namespaces }: Manifest, first: Catalog, last: Catalog
       `left out the namespace ${name}, which was ${what} after the backup began\n`;
   return [
     ...first.namespaces.filter((one) => lacks(last.namespaces, one)).map(line("deleted")),
-    ...last.namespaces.filter((one) => lacks(held, one)).map(line("created")),
+    ...last.namespaces
+      .filter((one) => lacks(held, one))
+      .map((one) =>
+        wasBeingRestored(one, state, last) ? describeBeingRestored(one) : line("created")(one),
+      ),
   ].join("");
 }
 

@@ -24,6 +24,7 @@ import {
 } from "./backup-files.ts";
 import type { Page } from "./backup-pages.ts";
 import type { Catalog } from "./backup-session.ts";
+import { wasBeingRestored } from "./whole-namespaces.ts";
 
 /** A backup never overwrites a file, and is never mixed with a node's data or its backup. */
 const USED_FILES = [...SUMMED_FILES, SUMS_FILE, "gyre.db", "dev.json"];
@@ -36,6 +37,8 @@ const STATE = z.strictObject({
   startedAtMs: z.int(),
   /** By id, for the namespaces that existed at the start. */
   totals: z.record(z.string(), TOTALS),
+  /** Those of the catalog at the start. Absent if it had none. */
+  restores: z.record(z.string(), z.int()).optional(),
   gaps: z.array(z.string()),
   /** Null before the first page and after the last. */
   cursor: z.string().nullable(),
@@ -141,14 +144,15 @@ export class BackupOutput {
     return this.#writer.close();
   }
 
-  /** `catalog` is that of the end: a namespace that was deleted meanwhile is left out. REQUIRES: a checkpoint. */
+  /** `catalog` is the last: a namespace that was deleted or restored meanwhile is left out. REQUIRES: a checkpoint. */
   async finish(catalog: Catalog, tokens: StoredTokens): Promise<Manifest> {
     const platform = this.#platform;
     const { cluster, startedAtMs, totals, gaps, sum } = this.state;
     await this.#readBack();
     const namespaces = catalog.namespaces.flatMap((namespace) => {
       const counts = totals[namespace.id];
-      return counts === undefined ? [] : [{ namespace, ...counts }];
+      const isLeftOut = counts === undefined || wasBeingRestored(namespace, this.state, catalog);
+      return isLeftOut ? [] : [{ namespace, ...counts }];
     });
     const manifest: Manifest = {
       gyre: "cluster backup",
@@ -196,6 +200,7 @@ function newState(platform: Platform, catalog: Catalog, sum: Sha256): State {
     cluster: catalog.clusterId,
     startedAtMs: Math.floor(platform.clock.wallMs()),
     totals: noTotals(catalog.namespaces.map(({ id }) => id)),
+    ...(Object.keys(catalog.restores ?? {}).length > 0 && { restores: catalog.restores }),
     gaps: [],
     cursor: null,
     isRead: false,

@@ -60,6 +60,8 @@ export interface Session {
   useNextServer(): Promise<void>;
   /** Sends this access token from now on, in place of the user's. */
   useToken(token: string): Promise<void>;
+  /** From now on, `client` may use the namespaces that this restore has closed. */
+  joinRestore(id: string): Promise<void>;
   /** A new client for the routes that need an admin token even on an open node. A sealed token soon expires. */
   admin(): Promise<GyreClient>;
   /** The first one binds the session to its cluster. It is not retried, so that a wrong address fails at once. */
@@ -102,8 +104,12 @@ export async function inSession<T>(
   const flags = () => ({ ...server(), "token-file": tokenFile });
   const budgetMs = retryBudgetMsOf(given);
   const connecting = readingOnce(platform);
-  let own: { readonly token?: string } = {};
+  let own: { readonly token?: string; readonly restore?: string } = {};
   let client = await connect(connecting, flags());
+  const reconnect = async (more: typeof own): Promise<void> => {
+    own = { ...own, ...more };
+    client = await connect(connecting, flags(), own);
+  };
   const stop = watchForStop(platform);
   const throttle = new OverloadThrottle(platform.clock, REQUESTS_AT_ONCE);
   let latest: Catalog | undefined;
@@ -126,12 +132,10 @@ export async function inSession<T>(
       ),
     useNextServer: async () => {
       urls.push(...urls.splice(0, 1));
-      client = await connect(connecting, flags(), own);
+      await reconnect({});
     },
-    useToken: async (token) => {
-      own = { token };
-      client = await connect(connecting, flags(), own);
-    },
+    useToken: (token) => reconnect({ token }),
+    joinRestore: (restore) => reconnect({ restore }),
     admin: async () => {
       if (secretFile !== undefined) {
         return await connectAsAdmin(connecting, { ...server(), "cluster-secret-file": secretFile });

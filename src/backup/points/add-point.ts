@@ -8,6 +8,7 @@ import { type Progress, startProgress } from "../../program/text/progress.ts";
 import { type Namespace, withGaps } from "../cluster/backup-files.ts";
 import type { Catalog, Session } from "../cluster/backup-session.ts";
 import { CompleteReads, readPositions } from "../cluster/complete-reads.ts";
+import { describeBeingRestored, wasBeingRestored } from "../cluster/whole-namespaces.ts";
 import { findParent, type Past, refuseOtherCluster } from "../repository/find-parent.ts";
 import { newPointId, type Point } from "../repository/point.ts";
 import { type Repository, VANISHED_ADVICE } from "../repository/repository.ts";
@@ -57,9 +58,13 @@ export async function addPoint(
     const tokens = await reads.tokens(last.value);
     const { writer, namespaces, startedAtMs, ...begun } = source.begun;
     const gaps = withGaps(begun.gaps, [...last.gaps, ...tokens.gaps]);
+    // One that was created meanwhile is left to the next point.
+    const seen = last.value.namespaces.filter(isAmong(namespaces));
+    // The point keeps their entries, because the next one builds on it, and holds only later changes.
+    const partial = seen.filter((one) => wasBeingRestored(one, begun, last.value));
+    await session.platform.stderr.write(partial.map(describeBeingRestored).join(""));
     const point = await writer.finish(
-      // One that was created meanwhile is left to the next point.
-      { namespaces: last.value.namespaces.filter(isAmong(namespaces)), tokens: tokens.value, gaps },
+      { namespaces: seen.filter((one) => !partial.includes(one)), tokens: tokens.value, gaps },
       {
         startedAtMs,
         fullAtMs: begun.parent?.fullAtMs ?? startedAtMs,
@@ -107,6 +112,7 @@ interface Begun {
   readonly writer: PointWriter;
   readonly parent: Point | null;
   readonly namespaces: Catalog["namespaces"];
+  readonly restores: Catalog["restores"];
   readonly startedAtMs: number;
   gaps: readonly string[];
 }
@@ -175,7 +181,8 @@ class ClusterSource implements PointSource {
       recipients: this.#recipients,
       ...(parent !== null && inventory !== undefined && { inventory }),
     });
-    this.begun = { writer, parent, namespaces: catalog.namespaces, startedAtMs, gaps };
+    const { namespaces, restores } = catalog;
+    this.begun = { writer, parent, namespaces, restores, startedAtMs, gaps };
   }
 
   async page(

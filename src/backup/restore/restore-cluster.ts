@@ -4,9 +4,7 @@ import { GyreError } from "../../client/contract/errors.ts";
 import { counted } from "../../core/base/counted.ts";
 import { CliError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
-import { jsonOf } from "../../program/remote/connection.ts";
 import { warnOfTransactions } from "../../program/text/transactions-warning.ts";
-import type { Namespace } from "../cluster/backup-files.ts";
 import {
   type Catalog,
   inSession,
@@ -16,6 +14,7 @@ import {
 import type { Backup } from "../cluster/verify-backup.ts";
 import { type AccessFlags, RestoreAccess } from "./restore-access.ts";
 import { type Checked, checkRestored } from "./restore-check.ts";
+import { Closing, type ClosingFlags, putNamespace } from "./restore-closing.ts";
 import { type RestoredGrants, restoreGrants, willReinstate } from "./restore-grants.ts";
 import { openRestoreJournal, type RestoreJournal } from "./restore-journal.ts";
 import { type Planned, planRestore } from "./restore-plan.ts";
@@ -30,7 +29,7 @@ import {
 import { RestoreServers } from "./restore-servers.ts";
 import { type ListedToken, listTokens, loadTokens } from "./restore-tokens.ts";
 
-export interface RestoreFlags extends AccessFlags, ScopeFlags {
+export interface RestoreFlags extends AccessFlags, ScopeFlags, ClosingFlags {
   readonly resume?: string | undefined;
   readonly yes?: boolean | undefined;
 }
@@ -117,8 +116,11 @@ async function run(
   const subject = [backup.subject, target.clusterId, ...scopeOf(flags)].join(" ");
   const journal = await openRestoreJournal(platform, path, subject);
   const isBegun = Object.keys(journal.state.namespaces).length > 0;
+  await session.joinRestore(journal.state.id);
+  const closing = new Closing(session, journal, target, unchecked, flags);
   if (isBegun) refuseRenewed(journal, target);
-  else await refuseUnlessEmpty(session, target, unchecked, flags.namespace === undefined);
+  else
+    await refuseUnlessEmpty(session, target.namespaces, unchecked, flags.namespace === undefined);
   await access.refuseOpening(target);
   const enabling = enablingTransactions(unchecked, target).map(({ name }) => name);
   // Before the backup is read, which may take longer than anyone waits for a question.
@@ -126,17 +128,10 @@ async function run(
   const manifest = await checkBackup(session, backup, flags);
   const planned = planRestore(manifest, target, flags);
   await access.closeCluster(target);
-  if (isBegun) {
-    await platform.stderr.write(
-      `resuming after ${counted(journal.state.keys, "key")}; those that the cluster no longer holds are restored again\n`,
-    );
-  } else await createNamespaces(session, target, planned, journal);
-  const servers = await RestoreServers.open(session, target.clusterId);
-  const checked = await restoreKeys(session, servers, backup, planned, journal, isBegun);
-  for (const one of planned) {
-    const last = lastSettingsOf(one);
-    if (Object.keys(last).length > 0) await putNamespace(session, one.name, last);
-  }
+  // Clients are using the namespaces that an earlier run has finished.
+  const left = planned.filter(({ name }) => journal.state.passed?.includes(name) !== true);
+  const work = { session, backup, target, planned: left, journal, closing, isResumed: isBegun };
+  const checked = await restoreNamespaces(work).finally(() => closing.report());
   const grants = await restoreGrants(
     session,
     target,
@@ -146,18 +141,44 @@ async function run(
   );
   const tokens = withTokens ? await loadTokens(session, backup.tokens) : [];
   // With its journal, the same command loads the missing keys again.
-  if (checked.missing === 0) await journal.remove();
+  if (checked.missing === 0 && closing.isOver) await journal.remove();
   return { planned, checked, tokens, grants, target };
 }
 
-async function restoreKeys(
-  session: Session,
-  servers: RestoreServers,
-  backup: Backup,
-  planned: readonly Planned[],
-  journal: RestoreJournal,
-  isResumed: boolean,
-): Promise<Checked> {
+/** A run that has passed the checks before the first write. */
+interface Work {
+  readonly session: Session;
+  readonly backup: Backup;
+  readonly target: Catalog;
+  readonly planned: readonly Planned[];
+  readonly journal: RestoreJournal;
+  readonly closing: Closing;
+  readonly isResumed: boolean;
+}
+
+async function restoreNamespaces(work: Work): Promise<Checked> {
+  const { session, planned, journal, closing, isResumed } = work;
+  // A journal that cannot be written must stop the restore before it changes the cluster.
+  if (!isResumed) await journal.save();
+  await closing.begin(planned, isResumed);
+  if (isResumed) {
+    await session.platform.stderr.write(
+      `resuming after ${counted(journal.state.keys, "key")}; those that the cluster no longer holds are restored again\n`,
+    );
+  } else await createNamespaces(work);
+  const checked = await restoreKeys(work);
+  // A namespace that stays closed stays unprotected, so that its restore can be abandoned.
+  for (const one of planned.filter(({ name }) => !closing.staysClosed(name, checked))) {
+    const last = lastSettingsOf(one);
+    if (Object.keys(last).length > 0) await putNamespace(session, one.name, last);
+  }
+  await closing.end(checked);
+  return checked;
+}
+
+async function restoreKeys(work: Work): Promise<Checked> {
+  const { session, backup, target, planned, journal, closing, isResumed } = work;
+  const servers = await RestoreServers.open(session, target.clusterId);
   const { state } = journal;
   const destinations = new Map(
     planned.map(({ name, prefix, source: { namespace } }) => [
@@ -165,7 +186,12 @@ async function restoreKeys(
       { id: state.namespaces[name] ?? 0, name, kind: namespace.kind, prefix },
     ]),
   );
-  const confirmNamespaces = async () => refuseRenewed(journal, await session.catalog());
+  const confirmNamespaces = async (): Promise<void> => {
+    const catalog = await session.catalog();
+    closing.forgetEnded(catalog);
+    refuseRenewed(journal, catalog);
+    closing.confirmClosed();
+  };
   try {
     await loadRecords(session, servers, backup, destinations, journal);
     // The check reads by name, and would list every key of a namespace that was created again.
@@ -202,14 +228,8 @@ function enablingTransactions(planned: readonly Planned[], target: Catalog): Pla
   );
 }
 
-async function createNamespaces(
-  session: Session,
-  target: Catalog,
-  planned: readonly Planned[],
-  journal: RestoreJournal,
-): Promise<void> {
-  // A journal that cannot be written must stop the restore before it changes the cluster.
-  await journal.save();
+async function createNamespaces(work: Work): Promise<void> {
+  const { session, target, planned, journal, closing } = work;
   const ids: Record<string, number> = {};
   for (const one of planned) {
     const { name, source, policy, partitionKey, transactions } = one;
@@ -222,7 +242,9 @@ async function createNamespaces(
     const postponed = Object.keys(lastSettingsOf(one)).map((each) => [each, LAST_SETTINGS[each]]);
     // With all settings at first, so that a cluster that does not accept one refuses now.
     const body = { ...settings, policy, partitionKey, transactions };
-    const created = await putNamespace(session, name, body);
+    const created = await closing.put(name, body);
+    // An application may have created it, and written to it, while the backup was being verified.
+    if (existing === undefined) await closing.confirmEmpty([one]);
     ids[name] = created.id;
     if (postponed.length > 0) await putNamespace(session, name, Object.fromEntries(postponed));
   }
@@ -234,11 +256,4 @@ async function createNamespaces(
 function lastSettingsOf({ prefix, source: { namespace } }: Planned): object {
   if (prefix !== "") return {};
   return Object.fromEntries(Object.entries(namespace).filter(([name]) => name in LAST_SETTINGS));
-}
-
-async function putNamespace(session: Session, name: string, settings: object): Promise<Namespace> {
-  const target = `/v1/namespaces/${encodeURIComponent(name)}`;
-  const body = JSON.stringify(settings);
-  const request = { method: "PUT", target, body, repeatable: true, accept: [200, 201] } as const;
-  return jsonOf<Namespace>(await session.retry(() => session.client.send(request)));
 }

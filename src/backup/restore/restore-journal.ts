@@ -21,6 +21,8 @@ const JOURNAL = z.strictObject({
   sentBytes: z.int().min(0).optional(),
   /** The sequences that a client had begun again before they were sent. */
   restarted: z.array(z.string()).optional(),
+  /** The namespaces that have passed the check while they were closed. They are not closed again. */
+  passed: z.array(z.string()).optional(),
 });
 type State = z.infer<typeof JOURNAL>;
 
@@ -34,14 +36,13 @@ export interface RestoreJournal {
 const ADVICE = "name another journal with --resume";
 
 /** A restore that was refused before it loaded a key leaves nothing to resume. */
-async function readBegun(platform: Platform, path: string): Promise<State | undefined> {
-  const stored = await readState(platform, path, JOURNAL, ADVICE);
+function ifBegun(stored: State | undefined): State | undefined {
   return Object.keys(stored?.namespaces ?? {}).length > 0 ? stored : undefined;
 }
 
 /** "" if there is nothing to resume. @throws CliError for any other file. */
 export async function begunSubject(platform: Platform, path: string): Promise<string> {
-  return (await readBegun(platform, path))?.subject ?? "";
+  return ifBegun(await readState(platform, path, JOURNAL, ADVICE))?.subject ?? "";
 }
 
 /** @throws CliError for the journal of another restore, or any other file. */
@@ -50,13 +51,15 @@ export async function openRestoreJournal(
   path: string,
   subject: string,
 ): Promise<RestoreJournal> {
-  const found = await readBegun(platform, path);
+  const stored = await readState(platform, path, JOURNAL, ADVICE);
+  const found = ifBegun(stored);
   if (found !== undefined && found.subject !== subject) {
     throw usageError(
       `${path} belongs to a restore of another backup, namespace or prefix: ${ADVICE}`,
     );
   }
-  const id = bytesToHex(platform.random.bytes(16));
+  // A run that ended before it had created all its namespaces may have closed some under its id.
+  const id = stored?.subject === subject ? stored.id : bytesToHex(platform.random.bytes(16));
   const state = found ?? {
     gyre: "restore journal",
     version: 1,

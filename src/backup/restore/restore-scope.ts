@@ -6,7 +6,7 @@ import { valueBytesOfEntry } from "../../core/records/backup-entry.ts";
 import { CliError, usageError } from "../../program/platform/errors.ts";
 import { terminalName } from "../../program/text/output.ts";
 import type { Manifest } from "../cluster/backup-files.ts";
-import type { Catalog, Session } from "../cluster/backup-session.ts";
+import type { Session } from "../cluster/backup-session.ts";
 import type { Backup } from "../cluster/verify-backup.ts";
 import type { PlanFlags, Planned } from "./restore-plan.ts";
 
@@ -78,14 +78,16 @@ function withPrefix(prefix: string): string {
   return prefix === "" ? "" : ` that begin with ${terminalName(JSON.stringify(prefix))}`;
 }
 
-/** @throws CliError */
+export class NotEmptyError extends CliError {}
+
+/** @throws NotEmptyError */
 export async function refuseUnlessEmpty(
   session: Session,
-  target: Catalog,
+  existing: readonly { readonly name: string }[],
   planned: readonly Planned[],
   isWhole: boolean,
 ): Promise<void> {
-  for (const { name } of target.namespaces) {
+  for (const { name } of existing) {
     const prefix = isWhole ? "" : planned.find((one) => one.name === name)?.prefix;
     if (prefix === undefined) continue;
     const wanted = {
@@ -98,7 +100,7 @@ export async function refuseUnlessEmpty(
       session.retry(() => session.client.listPage(next)),
     )) {
       if (page.keys.length === 0) continue;
-      throw new CliError(
+      throw new NotEmptyError(
         `The namespace ${name} of this cluster holds keys${withPrefix(prefix)}. Nothing was restored. ${wayOut(isWhole, prefix)}`,
       );
     }

@@ -52,6 +52,9 @@ const CLUSTER_ARGS = {
     "OLD:NEW",
     "Give namespaces another placement policy, as in 'eu=2,us=1:default n=5:n=3'",
   ),
+  "serve-meanwhile": booleanFlag(
+    "Do not close the namespaces to clients, who then miss keys and may get used numbers again",
+  ),
   "with-tokens": booleanFlag("Also restore the access tokens, after which every request needs one"),
   "reinstate-grants": booleanFlag(
     "Reinstate the tokens' grants that ended when the backup's namespaces were deleted in this cluster",
@@ -76,6 +79,7 @@ const KEY_FLAGS = [
   "prefix",
   "into",
   "map-policy",
+  "serve-meanwhile",
   "with-tokens",
   "reinstate-grants",
   "resume",

@@ -29,6 +29,7 @@ const sizeText = ({ complete }: UsageView, size: string | number): string =>
 /** The most important first, because a table loses its last columns. */
 const COLUMNS: readonly Column[] = [
   { title: "NAME", cell: ({ name }) => name },
+  { title: "STATE", cell: ({ restoring }) => restoring && "closed for a restore" },
   { title: "KEYS", cell: ({ usage }) => usage && sizeText(usage, usage.keys) },
   { title: "SIZE", cell: ({ usage }) => usage && sizeText(usage, humanBytes(usage.bytes)) },
   { title: "QUOTA", cell: quotaText },

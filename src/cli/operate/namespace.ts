@@ -205,7 +205,10 @@ export const namespaceDeleteCommand = makeCommand({
           `The namespace ${name} is protected. To allow deleting it: ${commandLineFor(platform, args)(`namespace set ${name} --protected false`)}`,
         );
       const guard = guardTarget(client, await findTarget(client, name), "Nothing was deleted");
-      const what = `the namespace ${name} with ${await keysOf(client, name)}`;
+      const keys = view.restoring
+        ? "the keys of its unfinished restore"
+        : await keysOf(client, name);
+      const what = `the namespace ${name} with ${keys}`;
       if (!platform.stdin.isTerminal) throw usageError(`Would delete ${what}: confirm with --yes`);
       if (!(await platform.confirm(`Delete ${what}?`))) throw new CliError("Nothing was deleted");
       await guard.confirm();

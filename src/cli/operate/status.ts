@@ -143,6 +143,7 @@ function render(
     ...reapingLines(cluster.reaping),
     ...restoreLines(cluster.restore),
     ...outdatedLines(nodes),
+    ...closedLines(namespaces),
     backupLine(cluster),
     `Namespaces: ${namespaces.map((namespace) => namespace.name + policyNote(namespace)).join(", ") || "none yet"}`,
     "",
@@ -272,6 +273,15 @@ export function reapingLines(
     );
   }
   return lines;
+}
+
+function closedLines(namespaces: readonly NamespaceView[]): string[] {
+  const names = namespaces.filter(({ restoring }) => restoring).map(({ name }) => name);
+  if (names.length === 0) return [];
+  return [
+    `CLOSED to clients until their restore has passed its check: ${names.join(", ")}`,
+    "  If `gyre restore` has stopped, run it again, or give up with `gyre namespace abandon-restore NAME`",
+  ];
 }
 
 function policyNote(namespace: NamespaceView): string {

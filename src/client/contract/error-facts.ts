@@ -35,6 +35,7 @@ type CodeWithoutFacts =
   | "namespace_fixed"
   | "namespace_not_found"
   | "namespace_protected"
+  | "namespace_restoring"
   | "not_a_number"
   | "not_formed"
   | "not_found"

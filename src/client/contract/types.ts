@@ -243,6 +243,8 @@ export interface Namespace {
   readonly partitionKey?: PartitionKeyRule;
   /** Only if they are enabled. */
   readonly transactions?: true;
+  /** Only while a restore keeps it closed. Calls for its keys then reject with `namespace_restoring`. */
+  readonly restoring?: true;
   /** The name of its placement policy. */
   readonly policy: string;
   /** Where that policy puts the copies now. */

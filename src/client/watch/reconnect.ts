@@ -214,7 +214,7 @@ function isTransient(error: unknown): error is Failure {
     !isFromGyre(error.problem) ||
     error.wrongAddress ||
     error.status >= 500 ||
-    [408, 429].includes(error.status)
+    [408, 423, 429].includes(error.status)
   );
 }
 

@@ -129,7 +129,7 @@ const MEMBER = {
 };
 export const layoutMembers = list(struct<LayoutMember>(MEMBER, 8, "member."), MEMBERS_MAX);
 export const placementPolicy = coded(encodePolicy, decodePolicy);
-const namespace = coded((n) => [n.id, n.name, n.policy, ...encodeKind(n)], readNamespace);
+const namespace = coded(encodeNamespace, readNamespace);
 const namespaceId = mapped(int(1, U32_MAX), parseNamespaceId, (id) => id);
 const DELETION = { id: namespaceId, name: text(NAME_CHARACTERS_MAX), heir: optional(namespaceId) };
 
@@ -310,13 +310,33 @@ function readDocument(fields: WireFields): LayoutDocument {
   };
 }
 
+/** Only a namespace that a restore has ever closed ends with a list: its `restores`, and `restoring` if it is set. */
+function encodeNamespace(entry: NamespaceEntry): WireFields {
+  const { id, name, policy, restoring, restores = 0 } = entry;
+  const fields = [id, name, policy, ...encodeKind(entry)];
+  if (restoring !== undefined) return [...fields, [restores, restoring]];
+  return restores === 0 ? fields : [...fields, [restores]];
+}
+
+function readRestores(item: WireValue | undefined): Pick<NamespaceEntry, "restoring" | "restores"> {
+  const fields = asFields(item, "namespace.restores", 2);
+  const restores = readInt(fields, 0, "namespace.restores", 0, U32_MAX);
+  return {
+    ...(restores > 0 && { restores }),
+    ...(fields.length > 1 && { restoring: readString(fields, 1, "namespace.restoring", 32) }),
+  };
+}
+
 function readNamespace(item: WireValue | undefined): NamespaceEntry {
-  const fields = asFields(item, "layout.namespace", 5);
+  const all = asFields(item, "layout.namespace", 6);
+  const hasRestores = Array.isArray(all.at(-1));
+  const fields = hasRestores ? all.slice(0, -1) : all;
   const id: NamespaceId = parseNamespaceId(readInt(fields, 0, "namespace.id", 1, U32_MAX));
   return {
     id,
     name: readString(fields, 1, "namespace.name", NAME_CHARACTERS_MAX),
     policy: readString(fields, 2, "namespace.policy", NAME_CHARACTERS_MAX),
     ...readKind(fields, 3),
+    ...(hasRestores && readRestores(all.at(-1))),
   };
 }

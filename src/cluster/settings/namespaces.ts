@@ -1,57 +1,42 @@
 /**
- * Creates and deletes namespaces, enables their transactions and reinstates their grants, by deciding a new layout.
- * That moves no data, so it is allowed at any time.
+ * Creates and deletes namespaces, enables their transactions, reinstates their grants and closes them for a restore,
+ * by deciding a new layout. That moves no data, so it is allowed at any time.
  */
 
 import type { Grant } from "../../core/access/permit.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { DELETIONS_MAX } from "../../core/base/limits.ts";
-import { PARTITION_KEY_DEPTH_MAX, type PartitionKeyRule } from "../../core/base/partition-key.ts";
+import type { PartitionKeyRule } from "../../core/base/partition-key.ts";
 import type { Steps } from "../../core/base/steps.ts";
 import { deletionsNamed, withHeir, withoutUnusedDeletions } from "../../core/layout/deletions.ts";
-import type { LayoutDocument, NamespaceEntry, PlacementPolicy } from "../../core/layout/layout.ts";
+import type { LayoutDocument, NamespaceEntry } from "../../core/layout/layout.ts";
 import { withNamespaceInSteps, withoutNamespace } from "../../core/layout/layout-rules.ts";
 import { checkKind, type NamespaceKind } from "../../core/layout/namespace-kind.ts";
+import { closedText, withRestoring } from "../../core/layout/namespace-restore.ts";
 import { withTransactions } from "../../core/layout/namespace-transactions.ts";
 import { inTurns } from "../../env/worker.ts";
 import { askVoters, unavailable } from "../layout/ask-voters.ts";
 import type { Uses } from "../layout/consensus-parts.ts";
-import {
-  decodePolicy,
-  encodeKind,
-  encodePolicy,
-  layoutBytes,
-  readKind,
-} from "../layout/layout-codec.ts";
+import { layoutBytes } from "../layout/layout-codec.ts";
 import type { AdoptedLayout } from "../layout/layout-store.ts";
 import { DECISION_TIMEOUT_MS } from "../members/cluster-limits.ts";
 import type {
   CreateNamespaceOutcome,
   DeleteNamespaceOutcome,
   EnableTransactionsOutcome,
+  RestoringOutcome,
 } from "../members/membership.ts";
+import { hasClusterVersion } from "../members/new-features.ts";
 import { call, controlMessage } from "../peers/wire/control-message.ts";
-import type { MessageContext, WireFields, WireValue } from "../peers/wire/peer-channel.ts";
-import { asFields, badField, readInt, readString } from "../peers/wire/wire-read.ts";
+import type { MessageContext } from "../peers/wire/peer-channel.ts";
 import { nullable, ordinal, text, wireStruct } from "../peers/wire/wire-struct.ts";
-
-type PolicyChoice = { readonly name: string } | PlacementPolicy;
-
-type Proposal =
-  | {
-      readonly act: "create";
-      readonly name: string;
-      readonly policy: PolicyChoice;
-      readonly kind: NamespaceKind;
-      readonly rule: PartitionKeyRule | null;
-    }
-  | { readonly act: "delete" | "enable-transactions"; readonly name: string; readonly id: number }
-  | {
-      readonly act: "reinstate";
-      readonly name: string;
-      readonly id: number;
-      readonly deletedId: number;
-    };
+import {
+  decodeProposal,
+  encodeProposal,
+  type PolicyChoice,
+  type Proposal,
+} from "./proposal-codec.ts";
+import { sendLayout } from "./settings-spread.ts";
 
 /** `done`: the namespace was created, changed or deleted. */
 interface Outcome {
@@ -72,18 +57,7 @@ const STATUSES = [
   "members-too-old",
   "other-rule",
 ] as const;
-const NAME_CHARACTERS_MAX = 63;
 const REASON_CHARACTERS_MAX = 1_000;
-const CREATE = 0;
-const DELETE = 1;
-/** A new property needs an act of its own: a voter that does not know it must refuse it, not ignore it. */
-const CREATE_WITH_KIND = 2;
-const CREATE_WITH_RULE = 3;
-const ENABLE_TRANSACTIONS = 4;
-/** It names a deletion, so it is never sent below cluster version 9. */
-const REINSTATE = 5;
-const BY_NAME = 0;
-const BY_CONTENT = 1;
 
 interface ProposeResponse extends Outcome {
   readonly layout: Uint8Array | null;
@@ -121,9 +95,12 @@ export class Namespaces {
     policy: PolicyChoice,
     kind: NamespaceKind,
     rule: PartitionKeyRule | null,
+    restore: string | undefined,
   ): Promise<CreateNamespaceOutcome> {
     const proposal = { act: "create", name, policy, kind, rule } as const;
-    const { status, reason } = await this.#propose(proposal);
+    const { status, reason } = await this.#propose(
+      restore === undefined ? proposal : { ...proposal, restore },
+    );
     switch (status) {
       case "done":
         return { status: "created" };
@@ -161,6 +138,35 @@ export class Namespaces {
     const { status, reason } = await this.#propose({ act: "reinstate", name, id, deletedId });
     if (status === "done" || status === "exists") return null;
     return status === "not-found" ? "The voter has another layout than this node: retry" : reason;
+  }
+
+  /** See Membership.setRestoring. */
+  async setRestoring(
+    { name, id }: NamespaceEntry,
+    restore: string,
+    isClosed: boolean,
+  ): Promise<RestoringOutcome> {
+    const proposal = { act: isClosed ? "close" : "open", name, id, restore } as const;
+    const { status, reason } = await this.#propose(proposal);
+    switch (status) {
+      case "done":
+      case "exists":
+        await this.#sendLayoutToAll();
+        return { status: "set" };
+      case "not-found":
+        return { status };
+      case "conflict":
+      case "members-too-old":
+        return { status, reason };
+      default:
+        return { status: "unavailable", reason };
+    }
+  }
+
+  /** A decision is announced without waiting, but a restore goes on as if every node knew it. */
+  async #sendLayoutToAll(): Promise<void> {
+    const reachable = [...this.#parts.members.others()].filter(({ state }) => state !== "down");
+    await Promise.all(reachable.map(({ entry }) => sendLayout(this.#parts, entry.id)));
   }
 
   /**
@@ -234,11 +240,15 @@ function* apply(
   grants: NamespacesParts["grants"],
 ): Steps<Outcome | { readonly document: LayoutDocument }> {
   const { document, hash } = current;
+  if ("restore" in proposal && !hasClusterVersion({ layout: () => current.active }, 9)) {
+    return { status: "members-too-old", reason: "Closing a namespace needs cluster version 9" };
+  }
   if (proposal.act !== "create") {
     const entry = document.namespaces.find(({ id }) => id === proposal.id);
     if (entry === undefined) return { status: "not-found", reason: "" };
     if (proposal.act === "enable-transactions") return applyTransactions(entry, current);
     if (proposal.act === "reinstate") return applyHeir(proposal.deletedId, entry, current);
+    if ("restore" in proposal) return applyRestoring(entry, proposal, current);
   }
   const step =
     proposal.act === "create"
@@ -249,6 +259,7 @@ function* apply(
           hash,
           proposal.kind,
           proposal.rule,
+          proposal.restore,
         )
       : withoutNamespace(document, proposal.name, hash);
   if (step.status !== "next")
@@ -289,46 +300,17 @@ function applyTransactions(
   return { document: withTransactions(document, entry.id, hash) };
 }
 
-function encodeProposal(proposal: Proposal): WireFields {
-  if (proposal.act === "reinstate")
-    return [REINSTATE, proposal.name, proposal.id, proposal.deletedId];
-  if (proposal.act !== "create") {
-    return [proposal.act === "delete" ? DELETE : ENABLE_TRANSACTIONS, proposal.name, proposal.id];
+/** Only the restore that has closed a namespace opens it, so a delayed proposal cannot open it under a later one. */
+function applyRestoring(
+  entry: NamespaceEntry,
+  { act, restore }: Extract<Proposal, { act: "close" | "open" }>,
+  { document, hash }: AdoptedLayout,
+): Outcome | { readonly document: LayoutDocument } {
+  const present = entry.restoring ?? null;
+  const wanted = act === "close" ? restore : null;
+  if (present === wanted) return { status: "exists", reason: "" };
+  if (present !== null && present !== restore) {
+    return { status: "conflict", reason: closedText(entry.name) };
   }
-  const { name, policy, kind, rule } = proposal;
-  const choice: WireValue =
-    "name" in policy ? [BY_NAME, policy.name] : [BY_CONTENT, encodePolicy(policy)];
-  if (rule !== null) {
-    return [CREATE_WITH_RULE, name, choice, rule.delimiter, rule.depth, ...encodeKind(kind)];
-  }
-  return [kind.kind === undefined ? CREATE : CREATE_WITH_KIND, name, choice, ...encodeKind(kind)];
-}
-
-/** @throws BadMessageError */
-function decodeProposal(fields: WireFields): Proposal {
-  const act = readInt(fields, 0, "propose.act", CREATE, REINSTATE);
-  const name = readString(fields, 1, "propose.name", NAME_CHARACTERS_MAX);
-  if (act === DELETE || act === ENABLE_TRANSACTIONS || act === REINSTATE) {
-    const id = readInt(fields, 2, "propose.id", 1, 0xffff_ffff);
-    if (act === REINSTATE) {
-      const deletedId = readInt(fields, 3, "propose.deletedId", 1, 0xffff_ffff);
-      return { act: "reinstate", name, id, deletedId };
-    }
-    return { act: act === DELETE ? "delete" : "enable-transactions", name, id };
-  }
-  const choice = asFields(fields[2], "propose.policy", 2);
-  if (choice.length !== 2) throw badField("propose.policy", "two fields");
-  const policy =
-    readInt(choice, 0, "propose.policy", BY_NAME, BY_CONTENT) === BY_NAME
-      ? { name: readString(choice, 1, "policy.name", NAME_CHARACTERS_MAX) }
-      : decodePolicy(choice[1]);
-  const create = { act: "create", name, policy } as const;
-  if (act !== CREATE_WITH_RULE) {
-    return { ...create, kind: act === CREATE ? {} : readKind(fields, 3), rule: null };
-  }
-  const rule = {
-    delimiter: readString(fields, 3, "propose.delimiter", 1),
-    depth: readInt(fields, 4, "propose.depth", 1, PARTITION_KEY_DEPTH_MAX),
-  };
-  return { ...create, kind: readKind(fields, 5), rule };
+  return { document: withRestoring(document, entry.id, wanted, hash) };
 }

@@ -97,8 +97,11 @@ function adopted({ layouts, env }: SpreadParts, error: unknown): boolean {
   }
 }
 
-/** Sends the layout to a member that does not know the namespace yet. False on failure. */
-async function sendLayout({ channel, layouts, env }: SpreadParts, node: NodeId): Promise<boolean> {
+/** Sends the layout to a member that may not know it yet. False on failure. */
+export async function sendLayout(
+  { channel, layouts, env }: SpreadParts,
+  node: NodeId,
+): Promise<boolean> {
   const known = layouts.known();
   if (known === undefined) return false;
   try {

@@ -40,6 +40,8 @@ export interface Permit {
   readonly ended?: readonly Grant[];
   /** That of the layout by which the grants were judged. Namespaces from this id on were created since. */
   readonly nextNamespaceId?: number;
+  /** The restore that an admin's request says it is a part of. It may use the namespaces which that one has closed. */
+  readonly restore?: string;
 }
 
 export const EVERYTHING = { id: null, grants: null } as Permit;

@@ -182,6 +182,7 @@ export function* withNamespaceInSteps(
   parentHash: string,
   kind: NamespaceKind = {},
   rule: PartitionKeyRule | null = null,
+  restoring: string | null = null,
 ): Steps<NamespaceCreation> {
   const parsed = parseNamespaceName(name);
   if (!parsed.ok) return { status: "invalid", reason: parsed.reason };
@@ -211,6 +212,7 @@ export function* withNamespaceInSteps(
     name,
     policy: named.name,
     ...kind,
+    ...(restoring !== null && { restoring }),
   };
   return {
     status: "next",

@@ -73,7 +73,8 @@ function hasSameMembers(current: LayoutDocument, next: LayoutDocument): boolean 
 }
 
 function isSameNamespace(a: NamespaceEntry, b: NamespaceEntry): boolean {
-  return hasSameFixedFields(a, b) && a.transactions === b.transactions;
+  const hasSameRestores = a.restoring === b.restoring && a.restores === b.restores;
+  return hasSameFixedFields(a, b) && a.transactions === b.transactions && hasSameRestores;
 }
 
 function hasSameFixedFields(a: NamespaceEntry, b: NamespaceEntry): boolean {

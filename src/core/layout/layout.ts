@@ -48,6 +48,10 @@ export interface NamespaceEntry {
   readonly windowSeconds?: number;
   /** Only in an atomic namespace. It can be set after creation, and is never removed (namespace-transactions.ts). */
   readonly transactions?: true;
+  /** The id of the restore that has closed it to clients (namespace-restore.ts). Absent while it is open. */
+  readonly restoring?: string;
+  /** How often it has been opened again, by which a backup notices a restore between two reads. Absent for 0. */
+  readonly restores?: number;
 }
 
 /** A deleted namespace. Its grants have ended, unless it has an heir (deletions.ts). */

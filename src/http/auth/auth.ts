@@ -73,9 +73,9 @@ export class Auth {
   enter(req: HttpRequest, access: Access): Permit | Promise<Permit> {
     const { membership } = this.#deps;
     if (membership.catchingUp() !== null || membership.isBehind) {
-      return this.#catchUp(req).then(() => this.#authorize(req, access));
+      return this.#catchUp(req).then(() => withRestore(req, this.#authorize(req, access)));
     }
-    return this.#authorize(req, access);
+    return withRestore(req, this.#authorize(req, access));
   }
 
   /** Needed after a start or a process pause. Waits at most a fifth of the timeout, to leave time for the rest. */
@@ -254,6 +254,12 @@ export class Auth {
     const valid = grants.filter((grant) => !ended.includes(grant));
     return permitOf(id, valid, { ended, nextNamespaceId: document?.nextNamespaceId ?? 0 });
   }
+}
+
+/** An application may use an admin token too, so that alone opens no namespace which a restore has closed. */
+function withRestore(req: HttpRequest, permit: Permit): Permit {
+  const restore = permit.grants === null ? req.headers.get("gyre-restore") : null;
+  return restore === null ? permit : { ...permit, restore };
 }
 
 function tokenIn(authorization: string): string {

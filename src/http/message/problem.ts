@@ -39,6 +39,7 @@ export const PROBLEM_CODES = {
   not_a_number: { status: 409, title: "The value is not a number" },
   receipt_dropped: { status: 409, title: "The outcome of an earlier attempt is unknown" },
   idempotency_mismatch: { status: 422, title: "The Idempotency-Key was used with another body" },
+  namespace_restoring: { status: 423, title: "The namespace is closed while it is being restored" },
   rate_limited: { status: 429, title: "The namespace is above its rate limit" },
   internal: { status: 500, title: "The node hit a bug" },
   quorum_not_reached: { status: 503, title: "Too few replicas answered" },

@@ -84,6 +84,9 @@ export function namespaceBody() {
     ),
     partitionKey: partitionKey().nullable(),
     transactions: flag().describe("Only in an atomic namespace. It cannot be switched off."),
+    restoring: flag().describe(
+      "Used by gyre restore, with Gyre-Restore. True closes the namespace to clients, and false opens it again.",
+    ),
     conflict: oneOf(CONFLICT_POLICIES),
     consistency: oneOf(CONSISTENCY_LEVELS),
     defaultTtlSeconds: seconds.min(0).max(TTL_SECONDS_MAX),

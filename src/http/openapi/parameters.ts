@@ -187,6 +187,10 @@ export const PARAMETERS: Json = {
     "How long the client will wait, in ms. The node shortens its own timeout, so that it responds before that.",
     { ...INTEGER, minimum: 1 },
   ),
+  restoreId: header(
+    "Gyre-Restore",
+    "The id of a restore. With an admin token, any request that has it may use the namespaces which that restore has closed.",
+  ),
   writeId: header(
     "Gyre-Write-Id",
     "`LANE.SEQUENCE.ISSUED`. On atomic keys it replaces Idempotency-Key, Gyre-Sequence and Gyre-Issued. Every kind of namespace accepts it.",

@@ -77,7 +77,7 @@ export const BATCH_ROUTE: Route = {
         "Gyre-Layout",
       ]),
     },
-    problems: [400, 403, 404, 408, 413, 415, 429, 500, 503],
+    problems: [400, 403, 404, 408, 413, 415, 423, 429, 500, 503],
   }),
 };
 

@@ -46,7 +46,7 @@ export const CLUSTER_ROUTES: readonly Route[] = [
     describe: () => ({
       ...clusterView("explainKey", "Where a key lives and why", "Explanation"),
       parameters: ["ns", "key", "keyOption"],
-      problems: [400, 403, 404, 414, 429, 500, 503],
+      problems: [400, 403, 404, 414, 423, 429, 500, 503],
     }),
   },
 ];

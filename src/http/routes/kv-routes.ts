@@ -132,7 +132,7 @@ export const KV_ROUTES: readonly Route[] = [
       ],
       body: BYTES,
       responses: { 204: response("Stored.", null, WRITE_HEADERS) },
-      problems: [400, 403, 404, 408, 409, 412, 413, 414, 415, 422, 429, 500, 503, 507],
+      problems: [400, 403, 404, 408, 409, 412, 413, 414, 415, 422, 423, 429, 500, 503, 507],
     }),
   },
   {
@@ -154,7 +154,7 @@ export const KV_ROUTES: readonly Route[] = [
       description: "Writes a tombstone. Idempotent: the status is 204 even if the key was missing.",
       parameters: [...KEY_PATH, ...WRITE_TERMS, "context", ...WRITE_CONDITIONS],
       responses: { 204: response("Deleted.", null, WRITE_HEADERS.slice(1)) },
-      problems: [400, 403, 404, 409, 412, 414, 422, 429, 500, 503, 507],
+      problems: [400, 403, 404, 409, 412, 414, 422, 423, 429, 500, 503, 507],
     }),
   },
 ];
@@ -186,7 +186,7 @@ function getOperation(id: string, summary: string, body: Json | null): Operation
       ),
       304: response("It still has one of the ETags in If-None-Match.", null, headers),
     },
-    problems: [400, 403, 404, 412, 414, ...(body === null ? [] : [416]), 429, 500, 503],
+    problems: [400, 403, 404, 412, 414, ...(body === null ? [] : [416]), 423, 429, 500, 503],
   };
 }
 
@@ -211,7 +211,7 @@ function changeOperation(): Operation {
       ]),
       204: response("Touched.", null, headers),
     },
-    problems: [400, 403, 404, 405, 409, 412, 414, 422, 429, 500, 503, 507],
+    problems: [400, 403, 404, 405, 409, 412, 414, 422, 423, 429, 500, 503, 507],
   };
 }
 

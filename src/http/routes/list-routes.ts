@@ -70,7 +70,7 @@ export const LIST_ROUTE: Route = {
         ["Gyre-Session"],
       ),
     },
-    problems: [400, 403, 404, 414, 422, 429, 500, 503],
+    problems: [400, 403, 404, 414, 422, 423, 429, 500, 503],
   }),
 };
 

@@ -1,17 +1,26 @@
 /** Creates, changes and deletes namespaces. Callers check the rights. All throw an HttpProblem or a Refusal. */
+
+import { whyMembersTooOld } from "../../cluster/members/new-features.ts";
 import type { NamespaceSettings } from "../../cluster/settings/namespace-settings.ts";
 import { changeSettings } from "../../cluster/settings/settings-change.ts";
+import type { Permit } from "../../core/access/permit.ts";
 import { DELETIONS_MAX } from "../../core/base/limits.ts";
 import type { PartitionKeyRule } from "../../core/base/partition-key.ts";
 import type { NamespaceEntry, PlacementPolicy } from "../../core/layout/layout.ts";
 import type { NamespaceKind } from "../../core/layout/namespace-kind.ts";
-import { namespaceNotFound } from "../../service/refusal.ts";
+import { RESTORE_ID } from "../../core/layout/namespace-restore.ts";
+import { namespaceNotFound, namespaceRestoring } from "../../service/refusal.ts";
 import type { NamespaceView } from "../../service/targets.ts";
 import type { HttpDeps } from "../message/deps.ts";
 import { badRequest, HttpProblem, unavailable } from "../message/problem.ts";
 
 /** A placement policy, by name or spelled out. */
 export type PolicyChoice = { readonly name: string } | PlacementPolicy;
+
+export interface RestoreChange {
+  readonly id: string;
+  readonly isClosed: boolean;
+}
 
 const UNDECIDED = { indeterminate: true };
 
@@ -22,8 +31,9 @@ export async function createNamespace(
   kind: NamespaceKind,
   policy: PolicyChoice = { name: "default" },
   rule: PartitionKeyRule | null = null,
+  restore?: string,
 ): Promise<boolean> {
-  const outcome = await deps.membership.createNamespace(name, policy, kind, rule);
+  const outcome = await deps.membership.createNamespace(name, policy, kind, rule, restore);
   switch (outcome.status) {
     case "created":
       return true;
@@ -61,6 +71,44 @@ export async function enableTransactions(deps: HttpDeps, entry: NamespaceEntry):
     case "unavailable":
       throw unavailable(`Transactions may or may not be enabled: ${outcome.reason}`, UNDECIDED);
   }
+}
+
+/** Closes the namespace for this restore, or opens it again. */
+export async function setRestoring(
+  deps: HttpDeps,
+  entry: NamespaceEntry,
+  { id, isClosed }: RestoreChange,
+): Promise<void> {
+  const outcome = await deps.membership.setRestoring(entry, id, isClosed);
+  switch (outcome.status) {
+    case "set":
+      return;
+    case "not-found":
+      throw namespaceNotFound(entry.name);
+    case "conflict":
+      throw namespaceRestoring(entry.name);
+    case "members-too-old":
+      throw new HttpProblem("members_too_old", outcome.reason);
+    case "unavailable":
+      throw unavailable(`The namespace may be open or closed: ${outcome.reason}`, UNDECIDED);
+  }
+}
+
+/** What the field `restoring` of a body asks for; null without it. */
+export function restoreChangeOf(
+  { membership }: HttpDeps,
+  { restore: id }: Permit,
+  isClosed: boolean | undefined,
+): RestoreChange | null {
+  if (isClosed === undefined) return null;
+  if (id === undefined || !RESTORE_ID.test(id)) {
+    throw badRequest(
+      "restoring needs the header Gyre-Restore, with the 32 hex digits of a restore",
+    );
+  }
+  const tooOld = whyMembersTooOld(membership, 9, "Closing a namespace");
+  if (tooOld !== null) throw new HttpProblem("members_too_old", tooOld);
+  return { id, isClosed };
 }
 
 export async function storeSettings(

@@ -7,7 +7,7 @@ import { contradiction, settingsInEffect } from "../../cluster/settings/kind-set
 import { hasRight, KEY_RIGHTS, mayEnter, type Permit } from "../../core/access/permit.ts";
 import { parseNamespaceName } from "../../core/base/key-rules.ts";
 import { partitionKeyRuleOf } from "../../core/base/partition-key.ts";
-import type { LayoutDocument } from "../../core/layout/layout.ts";
+import type { LayoutDocument, NamespaceEntry } from "../../core/layout/layout.ts";
 import {
   checkKind,
   isSameKind,
@@ -19,7 +19,7 @@ import { isSameRule, ruleIsFixed } from "../../core/layout/namespace-partition-k
 import { transactionsAreFixed } from "../../core/layout/namespace-transactions.ts";
 import { canonicalPolicyText, isSamePolicy } from "../../core/layout/placement-policy.ts";
 import { demandNamespace } from "../../service/permissions.ts";
-import { notFormed } from "../../service/refusal.ts";
+import { namespaceNotFound, notFormed } from "../../service/refusal.ts";
 import type { NamespaceView } from "../../service/targets.ts";
 import type { HttpDeps } from "../message/deps.ts";
 import {
@@ -43,6 +43,8 @@ import {
   deleteNamespace,
   enableTransactions,
   type PolicyChoice,
+  restoreChangeOf,
+  setRestoring,
   storeSettings,
 } from "./namespace-changes.ts";
 import { adminRoute, type Route } from "./route.ts";
@@ -90,13 +92,13 @@ export const NAMESPACE_ROUTES: readonly Route[] = [
       summary: "Create a namespace, or change its settings",
       description:
         "Settings missing from the body are unchanged. The placement policy, the kind and the window are fixed at creation. With `If-None-Match: *`, an existing namespace is left as it is.",
-      parameters: ["ns"],
+      parameters: ["ns", "restoreId"],
       body: json("NamespaceSettings"),
       responses: {
         200: response("Changed.", json("Namespace")),
         201: response("Created.", json("Namespace")),
       },
-      problems: [400, 403, 408, 409, 412, 413, 415, 500, 503, 507],
+      problems: [400, 403, 404, 408, 409, 412, 413, 415, 423, 500, 503, 507],
     }),
   }),
   adminRoute({
@@ -155,7 +157,12 @@ async function get(
 }
 
 /** Creates the namespace, or changes only the settings that the body names. `If-None-Match: *` only creates. */
-async function put(deps: HttpDeps, req: HttpRequest, steps: AdminSteps): Promise<Response> {
+async function put(
+  deps: HttpDeps,
+  req: HttpRequest,
+  steps: AdminSteps,
+  permit: Permit,
+): Promise<Response> {
   const name = pathTail(req, NAMESPACES_PREFIX);
   const parsed = parseNamespaceName(name);
   if (!parsed.ok) throw badRequest(parsed.reason);
@@ -167,6 +174,7 @@ async function put(deps: HttpDeps, req: HttpRequest, steps: AdminSteps): Promise
     windowSeconds,
     partitionKey: rule,
     transactions,
+    restoring,
     ...patch
   } = body;
   const policy = typeof given === "string" ? { name: given } : given;
@@ -174,6 +182,8 @@ async function put(deps: HttpDeps, req: HttpRequest, steps: AdminSteps): Promise
   await deps.refreshLayout();
   const document = documentOf(deps);
   const existing = document.namespaces.find((entry) => entry.name === name);
+  const restore = restoreChangeOf(deps, permit, restoring);
+  if (existing === undefined && restoring === false) throw namespaceNotFound(name);
   const present = existing === undefined ? {} : deps.settings.get(existing.id);
   if (existing === undefined) steps.note.action = "namespace.create";
   else
@@ -183,22 +193,19 @@ async function put(deps: HttpDeps, req: HttpRequest, steps: AdminSteps): Promise
   const mustBeNew = req.headers.get("if-none-match") === "*";
   if (mustBeNew && existing !== undefined) throw exists(name);
   const kind = kindAsked(kindName, windowSeconds, transactions, existing);
-  if (existing !== undefined && !isSameKind(existing, kind)) {
-    throw new HttpProblem("kind_fixed", kindIsFixed(existing));
-  }
-  if (existing && rule !== undefined && !isSameRule(partitionKeyRuleOf(existing.id), rule)) {
-    throw new HttpProblem("partition_key_fixed", ruleIsFixed(existing));
-  }
-  if (existing?.transactions === true && transactions === false) {
-    throw new HttpProblem("transactions_fixed", transactionsAreFixed(existing));
-  }
+  if (existing !== undefined) refuseFixedChanges(existing, kind, body);
   const fault = checkKind(kind) ?? contradiction(kind, patch);
   if (fault !== null) throw badRequest(fault);
   let isNew = false;
-  if (existing === undefined) isNew = await createNamespace(deps, name, kind, policy, rule);
+  if (existing === undefined)
+    isNew = await createNamespace(deps, name, kind, policy, rule, restore?.id);
   else if (policy !== undefined) refuseNewPolicy(document, existing.policy, policy);
   if (mustBeNew && !isNew) throw exists(name);
   let view = await steps.findNamespace(name);
+  if (restore !== null && !isNew) {
+    await setRestoring(deps, view.entry, restore);
+    view = await steps.findNamespace(name);
+  }
   if (transactions === true && view.entry.transactions !== true) {
     await enableTransactions(deps, view.entry);
     view = await steps.findNamespace(name);
@@ -222,6 +229,20 @@ async function remove(deps: HttpDeps, req: HttpRequest): Promise<Response> {
   if (!parsed.ok) throw badRequest(parsed.reason);
   await deleteNamespace(deps, name);
   return emptyResponse(req, 204, { ...plainHeaders(req, null), ...deletionHeaders(deps, name) });
+}
+
+function refuseFixedChanges(
+  existing: NamespaceEntry,
+  kind: NamespaceKind,
+  { partitionKey: rule, transactions }: Api<"NamespaceSettings">,
+): void {
+  if (!isSameKind(existing, kind)) throw new HttpProblem("kind_fixed", kindIsFixed(existing));
+  if (rule !== undefined && !isSameRule(partitionKeyRuleOf(existing.id), rule)) {
+    throw new HttpProblem("partition_key_fixed", ruleIsFixed(existing));
+  }
+  if (existing.transactions === true && transactions === false) {
+    throw new HttpProblem("transactions_fixed", transactionsAreFixed(existing));
+  }
 }
 
 function exists(name: string): HttpProblem {
@@ -279,6 +300,7 @@ export function namespaceJson(document: LayoutDocument, view: NamespaceView): Ap
     ...(entry.windowSeconds !== undefined && { windowSeconds: entry.windowSeconds }),
     ...(partitionKey !== null && { partitionKey }),
     ...(entry.transactions === true && { transactions: true }),
+    ...(entry.restoring !== undefined && { restoring: true }),
     policy: entry.policy,
     placement: document.policies[entry.policy] ?? null,
     conflict: settings.conflict,

@@ -72,7 +72,7 @@ export const TRANSACTION_ROUTE: Route = {
         ["Gyre-Session", "Gyre-Layout", "Gyre-Durability"],
       ),
     },
-    problems: [400, 403, 404, 408, 409, 412, 413, 415, 422, 429, 500, 503, 507],
+    problems: [400, 403, 404, 408, 409, 412, 413, 415, 422, 423, 429, 500, 503, 507],
   }),
 };
 

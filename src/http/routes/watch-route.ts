@@ -62,7 +62,7 @@ export const WATCH_ROUTE: Route = {
     responses: {
       200: response("The stream.", { "text/event-stream": STREAM }, ["X-Accel-Buffering"]),
     },
-    problems: [400, 403, 404, 414, 429, 500, 503],
+    problems: [400, 403, 404, 414, 423, 429, 500, 503],
   }),
 };
 

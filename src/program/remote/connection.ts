@@ -26,6 +26,8 @@ interface ConnectOptions {
   readonly isPatient?: boolean;
   /** Overrides the user's token. */
   readonly token?: string;
+  /** The id of the restore that the requests are a part of. */
+  readonly restore?: string;
 }
 
 /** The default in place of an empty variable would be another cluster or namespace. @throws CliError (usage) */
@@ -105,7 +107,7 @@ async function fetchesOf(platform: Platform, flags: ConnectionFlags): Promise<Fe
 export async function connect(
   platform: Platform,
   flags: ConnectionFlags,
-  { retries, isPatient = false, token: instead }: ConnectOptions = {},
+  { retries, isPatient = false, token: instead, restore }: ConnectOptions = {},
 ): Promise<GyreClient> {
   const token = instead ?? (await givenToken(platform, flags));
   const endpoints = urlsOf(platform, flags);
@@ -124,6 +126,7 @@ export async function connect(
       ...(timeoutMs === undefined ? {} : { timeoutMs }),
       ...(retries === undefined ? {} : { retries }),
       ...(token === undefined ? {} : { token }),
+      ...(restore === undefined ? {} : { headers: { "gyre-restore": restore } }),
       world: {
         fetch: isPatient ? fetchPatiently : fetch,
         sendsOnce: true,

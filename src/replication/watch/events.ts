@@ -36,7 +36,13 @@ export type WatchEvent =
   | { readonly kind: "idle" };
 
 export type WatchEnd =
-  "namespace-deleted" | "namespace-renewed" | "no-majority" | "too-slow" | "stopping" | "failed";
+  | "namespace-deleted"
+  | "namespace-renewed"
+  | "namespace-closed"
+  | "no-majority"
+  | "too-slow"
+  | "stopping"
+  | "failed";
 
 /** A reader's side of a watch. */
 export interface WatchHandle {

@@ -54,7 +54,9 @@ export class Hub implements Watches {
     const { subscriptions, limits } = this.#parts;
     if (this.#isStopping) return "stopping";
     const { id } = request.namespace;
-    if (this.#ownersNow().layout.namespaceById(id) === undefined) return "namespace-deleted";
+    const namespace = this.#ownersNow().layout.namespaceById(id);
+    if (namespace === undefined) return "namespace-deleted";
+    if (namespace.restoring !== undefined) return "namespace-closed";
     if (this.#watchers >= limits.watchers || !subscriptions.hasSpaceFor(id)) return "full";
     this.#watchers++;
     return new Watcher(this.#parts, request, onEnd);

@@ -143,6 +143,10 @@ export class Watcher implements WatchHandle, Listener, Dependant {
       this.end(isRenewed ? "namespace-renewed" : "namespace-deleted");
       return;
     }
+    if (owners.layout.namespaceById(id)?.restoring !== undefined) {
+      this.end("namespace-closed");
+      return;
+    }
     const isForced = owners.layout.document.generation !== this.#owners.layout.document.generation;
     this.#owners = owners;
     this.#followOwners();

@@ -26,7 +26,8 @@ import { checkQuota } from "../quota.ts";
 import { receiptOr } from "../receipts.ts";
 import { atOperation, NOT_ADMITTED, notReady, Refusal, refusalOfFailure } from "../refusal.ts";
 import {
-  findNamespace,
+  closedMeanwhile,
+  findOpenNamespace,
   type KeyTarget,
   keyTarget,
   type NamespaceView,
@@ -124,7 +125,8 @@ export async function runTransaction(
     const targets = keys.map((running) => keyTarget(parts, view, running, session));
     const admitted = { view, source, session, items, targets, timeoutMs };
     const isRead = operations.every(({ kind }) => kind === "get");
-    return await (isRead ? getTogether(parts, admitted) : transact(parts, admitted));
+    const outcome = await (isRead ? getTogether(parts, admitted) : transact(parts, admitted));
+    return closedMeanwhile(parts.membership, view.entry, permit, !isRead) ?? outcome;
   });
 }
 
@@ -135,10 +137,10 @@ async function findTransactionNamespace(
   parent: Running,
 ): Promise<NamespaceView> {
   const { permit } = parent.operation;
-  const known = await findNamespace(parts, permit, name, parent);
+  const known = await findOpenNamespace(parts, permit, name, parent);
   if (known.entry.transactions === true) return known;
   const isCurrent = (await refreshInTime(parts, parent)) && !parts.membership.lacksNamespaces();
-  const view = await findNamespace(parts, permit, name, parent);
+  const view = await findOpenNamespace(parts, permit, name, parent);
   if (view.entry.transactions === true) return view;
   if (view.entry.kind !== "atomic") {
     throw new Refusal(

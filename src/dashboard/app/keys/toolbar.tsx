@@ -19,9 +19,11 @@ export function listablePrefixes(permit: Permit, namespace: string): string[] {
     : [...new Set(permit.grants?.map(({ prefix }) => prefix))].filter(mayList).sort();
 }
 
-function labelOf({ name, kind, windowSeconds, partitionKey, transactions }: Namespace): string {
+function labelOf(namespace: Namespace): string {
+  const { name, kind, windowSeconds, partitionKey, transactions, restoring } = namespace;
   const window = windowSeconds === undefined ? "" : `, ${number(windowSeconds)} s`;
   const notes = [
+    ...(restoring === true ? ["closed for a restore"] : []),
     ...(kind === "plain" ? [] : [`${kind}${window}`]),
     ...(transactions === true ? ["transactions"] : []),
     ...(partitionKey === undefined

@@ -66,9 +66,10 @@ function replacedAt(isIt: (request: Request) => boolean): FakeServer {
   };
 }
 
+/** Clients can interfere only with a restore that serves them. */
 async function restore(run: FakePlatform, from: string, into: string): Promise<object> {
   const flags = ["-n", from, "--into", into, "--json", "--retry-seconds", "0"];
-  const code = await run.run("restore", "b", ...flags);
+  const code = await run.run("restore", "b", "--serve-meanwhile", ...flags);
   return { code, ...JSON.parse(run.outText() || "{}") };
 }
 

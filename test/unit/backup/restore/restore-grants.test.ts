@@ -173,7 +173,7 @@ test.each([false, true])(
     expect((await run("restore monday --reinstate-grants", 1)).errText()).toContain(
       "another cluster",
     );
-    await run("restore monday --with-tokens");
+    await run(`restore monday --with-tokens${holdsClusterVersion ? " --serve-meanwhile" : ""}`);
     expect(await statuses([old, present])).toEqual([403, 200]);
     expect(await statuses([old], "/v1/keys/default")).toEqual([200]);
     const listed = (await run("token list")).outText();
