@@ -142,6 +142,13 @@ describe.skipIf(lacksBrowser)("the dashboard of a closed cluster", () => {
     await user.seeRows(["cart:"]);
   });
 
+  test("marks a grant that has ended", async () => {
+    await openClosed("/#/tokens");
+    tokenFor({ allow: ["read"], namespace: "shop", prefix: "", isVoid: true });
+    await enter(tokenFor(ADMIN));
+    await user.see("#tokens", "read in shop ended: its namespace was deleted");
+  });
+
   test("creates a token with a partial prefix only when that is allowed", async () => {
     await openClosed("/#/tokens");
     await enter(tokenFor(ADMIN));

@@ -229,6 +229,24 @@ describe("access to routes", () => {
     });
   }
 
+  for (const [name, row] of Object.entries({ ...ROWS, ...BINDING_ROWS })) {
+    const { open, target, body } = row;
+    if (open === "all" || open === ANY_TOKEN || !open.some((one) => ANY_IN_DEFAULT.includes(one)))
+      continue;
+    test(`${name} refuses a grant that has ended, and one for a newer namespace of that name`, async () => {
+      const world = await closedWorld();
+      const statusWith = async (binding: Partial<Grant>): Promise<number> => {
+        const grants = keys(ALL_OF_KEYS).map((grant) => ({ ...grant, ...binding }));
+        const headers = { ...bearer(addToken(world.access, grants)), ...JSON_TYPE, ...row.headers };
+        const [method = ""] = name.split(" ");
+        return (await world.call(method, target, { headers, ...(body && { body }) })).status;
+      };
+      expect([await statusWith({ isVoid: true }), await statusWith({ firstId: 9 })]).toEqual([
+        403, 503,
+      ]);
+    });
+  }
+
   test("an item of a batch is authorized like the single request", async () => {
     const world = await closedWorld();
     const ops = [
