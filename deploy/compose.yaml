@@ -2,8 +2,11 @@
 #
 #   docker compose -p gyre -f deploy/compose.yaml up --build
 #
-# Clients reach the nodes on 127.0.0.1:7101 to 7106. `node deploy/regions.ts` runs this file without containers.
-# deploy/README.md says what to change for real regions.
+# Clients reach the nodes on 127.0.0.1:7101 to 7106, and need an access token. This creates the first:
+#
+#   docker compose -p gyre -f deploy/compose.yaml exec -T eu-1 gyre token create operator --allow admin > operator-token
+#
+# `node deploy/regions.ts` runs this file without containers. deploy/README.md says what to change for real regions.
 
 # The service `secret` builds the image once, and every node waits for it. The image is never pulled from a registry.
 x-node: &node
@@ -29,15 +32,14 @@ x-options: &options
   GYRE_PEER_LISTEN: 0.0.0.0:7071
   # For the health check of the image, which runs in the container.
   GYRE_HEALTH_LISTEN: 127.0.0.1:7072
-  # The ports are published on loopback only, so no access token is required.
-  GYRE_INSECURE_ALLOW_ANONYMOUS: "true"
   GYRE_CLUSTER_SECRET_FILE: /secret/cluster-secret
+  # These create the cluster together, and only if all their volumes are empty.
+  GYRE_FOUNDERS: http://eu-1:7071,http://us-1:7071,http://ap-1:7071
   GYRE_BOOTSTRAP_EXPECT: "6"
+  # A node that has lost its volume takes its old place, and copies its data from the others.
+  GYRE_AUTO_REPLACE: "true"
   # A number or `all` in .env makes each container a machine of several members: see docs/operations/cores.md.
   GYRE_CORES: ${GYRE_CORES:-}
-
-x-join: &join
-  GYRE_JOIN: http://eu-1:7071,http://us-1:7071,http://ap-1:7071
 
 services:
   # Builds the image, and generates the cluster secret on the first run.
@@ -64,13 +66,10 @@ services:
     security_opt: ["no-new-privileges:true"]
     volumes: ["secret:/secret"]
 
-  # Without GYRE_JOIN, this node creates the cluster. Afterwards, put GYRE_FIRST_JOIN=http://us-1:7071 into .env, so
-  # that it cannot create a second cluster if it loses its volume.
   eu-1:
     <<: *node
     environment:
       <<: *options
-      GYRE_JOIN: ${GYRE_FIRST_JOIN:-}
       GYRE_REGION: eu
       GYRE_ZONE: a
       GYRE_ADVERTISE: http://eu-1:7070
@@ -81,7 +80,7 @@ services:
   us-1:
     <<: *node
     environment:
-      <<: [*options, *join]
+      <<: *options
       GYRE_REGION: us
       GYRE_ZONE: a
       GYRE_ADVERTISE: http://us-1:7070
@@ -92,7 +91,7 @@ services:
   ap-1:
     <<: *node
     environment:
-      <<: [*options, *join]
+      <<: *options
       GYRE_REGION: ap
       GYRE_ZONE: a
       GYRE_ADVERTISE: http://ap-1:7070
@@ -103,7 +102,7 @@ services:
   eu-2:
     <<: *node
     environment:
-      <<: [*options, *join]
+      <<: *options
       GYRE_REGION: eu
       GYRE_ZONE: b
       GYRE_ADVERTISE: http://eu-2:7070
@@ -114,7 +113,7 @@ services:
   us-2:
     <<: *node
     environment:
-      <<: [*options, *join]
+      <<: *options
       GYRE_REGION: us
       GYRE_ZONE: b
       GYRE_ADVERTISE: http://us-2:7070
@@ -125,7 +124,7 @@ services:
   ap-2:
     <<: *node
     environment:
-      <<: [*options, *join]
+      <<: *options
       GYRE_REGION: ap
       GYRE_ZONE: b
       GYRE_ADVERTISE: http://ap-2:7070

@@ -1,4 +1,7 @@
 # A template for three nodes in one region. deploy/README.md says how to start it, and how to add regions.
+# Every request needs an access token. This creates the first:
+#
+#   kubectl exec gyre-0 -- gyre token create operator --allow admin > operator-token
 
 apiVersion: v1
 kind: Service
@@ -34,8 +37,10 @@ spec:
   # Change the number of nodes only here, because `kubectl apply` resets any other change. Do not remove the line: that
   # leaves one node. Before you lower the number, the nodes must leave the cluster: see deploy/README.md.
   replicas: 3
-  # Start one node at a time: the first creates the cluster, and the others join it.
-  podManagementPolicy: OrderedReady
+  # A node may need the others to become ready, so none waits for another to start. Updates still go one by one.
+  podManagementPolicy: Parallel
+  # Lets the others hear of a restarted node before the next one stops.
+  minReadySeconds: 10
   selector:
     matchLabels: { app: gyre }
   template:
@@ -71,12 +76,10 @@ spec:
       containers:
         - name: gyre
           image: gyre
-          # The first node creates the cluster, unless FIRST_JOIN is set.
           # In the image, runtimes/node.ts is a link to the bundle.
           command: [sh, -c]
           args:
             - |
-              if [ "$POD_NAME" = gyre-0 ]; then export GYRE_JOIN="$FIRST_JOIN"; fi
               exec node --min-semi-space-size=16 --max-semi-space-size=16 --v8-pool-size=1 runtimes/node.ts serve
           env:
             - name: POD_NAME
@@ -85,14 +88,13 @@ spec:
             - name: GYRE_HOST_NAME
               valueFrom:
                 fieldRef: { fieldPath: spec.nodeName }
-            # Once the cluster exists, set http://gyre-1.gyre-nodes:7071, so that a lost volume cannot create a second one.
-            - { name: FIRST_JOIN, value: "" }
-            - {
-                name: GYRE_JOIN,
-                value: "http://gyre-0.gyre-nodes:7071,http://gyre-1.gyre-nodes:7071",
-              }
-            # The first node must become ready on its own, or the others would never start.
-            - { name: GYRE_BOOTSTRAP_EXPECT, value: "1" }
+            # These create the cluster together, and only if all their volumes are empty. Keep the list as you grow.
+            - name: GYRE_FOUNDERS
+              value: http://gyre-0.gyre-nodes:7071,http://gyre-1.gyre-nodes:7071,http://gyre-2.gyre-nodes:7071
+            # Peer URLs of nodes in other regions. With any, no pod creates a cluster.
+            - { name: GYRE_JOIN, value: "" }
+            # A pod that has lost its volume takes its old place, and copies its data from the others.
+            - { name: GYRE_AUTO_REPLACE, value: "true" }
             - { name: GYRE_REGION, value: eu }
             - { name: GYRE_ZONE, value: $(POD_NAME) }
             - { name: GYRE_DATA, value: /data/gyre }
@@ -102,8 +104,6 @@ spec:
             - { name: GYRE_HEALTH_LISTEN, value: "0.0.0.0:7072" }
             - { name: GYRE_ADVERTISE, value: "http://$(POD_NAME).gyre-nodes:7070" }
             - { name: GYRE_ADVERTISE_PEER, value: "http://$(POD_NAME).gyre-nodes:7071" }
-            # No access token is required: the NetworkPolicy below restricts who can connect.
-            - { name: GYRE_INSECURE_ALLOW_ANONYMOUS, value: "true" }
           ports:
             - { name: clients, containerPort: 7070 }
             - { name: peers, containerPort: 7071 }

@@ -3,10 +3,10 @@
  *
  *   node deploy/regions.ts [--data DIR] [--shift PORTS] [--program FILE]
  *
- * Prints a line per node when it is ready, then `cluster ready`; SIGINT or SIGTERM stops all. `--program` is a single
- * executable to run in place of this checkout.
+ * Prints a line per node when it is ready, writes an admin token to DIR/operator-token, and prints `cluster ready`.
+ * SIGINT or SIGTERM stops all. `--program` is a single executable to run in place of this checkout.
  */
-import { type ChildProcess, spawn } from "node:child_process";
+import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
@@ -75,8 +75,10 @@ async function main(directory: string, portShift: number): Promise<void> {
       Promise.all(nodes.map((node, index) => ready(node, children[index]))).then(() => "ready"),
       Promise.all(ended).then(() => "ended"),
     ]);
-    if (!stopping && first === "ready") console.log("cluster ready");
-    else if (!stopping) process.exitCode = 1;
+    if (!stopping && first === "ready") {
+      console.log(`token-file=${makeToken(directory, nodes)}`);
+      console.log("cluster ready");
+    } else if (!stopping) process.exitCode = 1;
   } catch (error) {
     console.error(error instanceof Error ? error.message : error);
     process.exitCode = 1;
@@ -114,16 +116,33 @@ function makeSecret(directory: string): void {
   }
 }
 
+/** Returns the token's file. Unlike containers, these nodes listen on loopback, so they are open until they have one. */
+function makeToken(directory: string, [first]: readonly PlannedNode[]): string {
+  const file = join(directory, "operator-token");
+  if (existsSync(file)) return file;
+  const [command, ...args] = gyre("token", "create", "operator", "--allow", "admin");
+  const env = {
+    ...withoutOptions(),
+    GYRE_URL: first?.url,
+    GYRE_CLUSTER_SECRET_FILE: join(directory, "cluster-secret"),
+  };
+  writeFileSync(file, execFileSync(command, args, { env, stdio: "pipe" }), { mode: 0o600 });
+  return file;
+}
+
+function gyre(...words: string[]): [string, ...string[]] {
+  return values.program === undefined
+    ? [process.execPath, resolve(HERE, "../runtimes/node.ts"), ...words]
+    : [resolve(values.program), ...words];
+}
+
 function start(node: PlannedNode): ChildProcess {
-  const [command, ...args] =
-    values.program === undefined
-      ? [process.execPath, resolve(HERE, "../runtimes/node.ts"), "serve"]
-      : [resolve(values.program), "serve"];
+  const [command, ...args] = gyre("serve");
   const { GYRE_DATA: data = "." } = node.environment;
   mkdirSync(data, { recursive: true });
   const log = openSync(join(data, "log"), "a");
   // The stdin pipe closes however this process exits, and the node then stops too.
-  return spawn(command ?? "", args, {
+  return spawn(command, args, {
     stdio: ["pipe", log, log],
     env: { ...withoutOptions(), ...node.environment, GYRE_UNTIL_STDIN_CLOSES: "true" },
   });

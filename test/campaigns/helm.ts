@@ -129,30 +129,40 @@ function gyreIn(local: LocalPods, token: string, ...words: string[]) {
   return attempt([at("bin/gyre"), ...words], { GYRE_URL: url, GYRE_TOKEN: token });
 }
 
-/** The first pod must not create a second cluster, and the command of `gyre doctor` must mend it. */
+/** The first pod must not create a second cluster, and must take its old place without an operator. */
 async function checkLostVolume(local: LocalPods, first: ServeNode, admin: string): Promise<void> {
   await first.stop();
   rmSync(at("gyre-0"), { recursive: true });
   const node = startPod(local, 0);
-  const words = await until(
-    "the advice to replace the first pod",
-    () => /cluster replace \w+ \w+/.exec(gyreIn(local, admin, "doctor").stdout)?.[0].split(" "),
-    60_000,
-  );
-  assert.equal(gyreIn(local, admin, ...words, "--yes", "--wait").status, 0);
   await node.ready(120_000);
+  assert.equal(gyreIn(local, admin, "cluster", "ring", "--wait").status, 0);
+  assert.equal(JSON.parse(gyreIn(local, admin, "status", "--json").stdout).nodes.length, 3);
   assert.equal(gyreIn(local, admin, "get", "key", "--consistency", "all").stdout, "value");
   console.log("a first pod that has lost its volume joins, and takes the old member's place");
 }
 
-async function runBackupJob(local: LocalPods, token: string): Promise<void> {
+/** The cluster is backed up, and then moves to another repository, as the manual describes. */
+async function runBackupJobs(local: LocalPods, token: string, values: string[]): Promise<void> {
   const seaweed = await startS3Server("seaweedfs", at("seaweed"));
   stops.push(seaweed.stop);
-  const path = "jsonpath={.spec.jobTemplate.spec.template.spec.containers[0]}";
-  const { command, args, env } = JSON.parse(run(kubectl("get", "cronjob/gyre-backup", "-o", path)));
-  assert.deepEqual(env[1].valueFrom.secretKeyRef, { name: "backup-token", key: "token" });
-  const variables = { [env[0].name]: local.here(env[0].value, "gyre-1"), [env[1].name]: token };
-  run([...command, ...args], { ...variables, ...seaweed.environment("writer"), PATH: local.path });
+  const runJob = (name: string) => {
+    const create = ["create", "job", "once", `--from=cronjob/${name}`, "--dry-run=server"];
+    const path = "jsonpath={.spec.template.spec.containers[0]}";
+    const { command, args, env } = JSON.parse(run(kubectl(...create, "-o", path)));
+    assert.deepEqual(env[1].valueFrom.secretKeyRef, { name: "backup-token", key: "token" });
+    const variables = { [env[0].name]: local.here(env[0].value, "gyre-1"), [env[1].name]: token };
+    const environment = { ...variables, ...seaweed.environment("writer"), PATH: local.path };
+    return attempt([...command, ...args], environment);
+  };
+  const mustRun = (name: string): void => {
+    const { status, stderr } = runJob(name);
+    assert.equal(status, 0, stderr);
+  };
+  mustRun("gyre-backup");
+  run(helm(...values, `backup.repository=s3://${BUCKET}/second`));
+  assert.match(runJob("gyre-backup").stderr, /--new-repository/);
+  mustRun("gyre-begin");
+  mustRun("gyre-backup");
 }
 
 try {
@@ -163,13 +173,12 @@ try {
   writeFileSync(at("secret"), secret);
   await checkGuard();
   checkSecret(secret);
-  run(
-    helm(
-      "monitoring.enabled=true,monitoring.tokenSecret=metrics-token",
-      `backup.enabled=true,backup.repository=s3://${BUCKET}/gyre,backup.tokenSecret=backup-token`,
-      `backup.credentialsSecret=aws,backup.encryptTo={${await identityToRecipient(await generateIdentity())}}`,
-    ),
-  );
+  const values = [
+    "monitoring.enabled=true,monitoring.tokenSecret=metrics-token",
+    `backup.enabled=true,backup.repository=s3://${BUCKET}/gyre,backup.tokenSecret=backup-token`,
+    `backup.credentialsSecret=aws,backup.encryptTo={${await identityToRecipient(await generateIdentity())}}`,
+  ];
+  run(helm(...values));
   installGyre(directory);
   const local = await LocalPods.create(3, directory);
   const pods = [0, 1, 2].map((index) => startPod(local, index));
@@ -200,13 +209,14 @@ try {
     headers: { authorization },
   });
   assert.match(await scraped.text(), /^gyre_members\{state="up"\} 3$/m);
-  await runBackupJob(local, gyre(admin, "token", "create", "backups", "--allow", "backup"));
+  const backups = gyre(admin, "token", "create", "backups", "--allow", "backup");
+  await runBackupJobs(local, backups, values);
   const examined = await until("the backup to be known", () => {
     const text = gyre(admin, "doctor", "--ignore", "disk-space");
     return text.includes("(backup)") ? undefined : text;
   });
   assert.equal(examined, "Examined 3 members: nothing to mend");
-  console.log("the pods form a cluster that needs tokens, and the backup job adds a restore point");
+  console.log("the pods form a cluster that needs tokens, and the backup jobs add restore points");
   await checkLostVolume(local, pods[0] as ServeNode, admin);
 } finally {
   for (const stop of stops.reverse()) await stop();

@@ -10,6 +10,7 @@ import { ask } from "../support/harness/requests.ts";
 import { admitNewcomer } from "../support/harness/ring-orders.ts";
 import type { ServeNode } from "../support/harness/serve-node.ts";
 import { type Pod, planPods } from "../unit/deploy/kubernetes-pods.ts";
+import { expectRejoin } from "./support/rejoin.ts";
 
 setDefaultTimeout(300_000);
 
@@ -23,45 +24,46 @@ function gyre(...words: string[]): string {
   return stdout;
 }
 
-test("the pods form one cluster, and the first restarts with FIRST_JOIN set", async () => {
+test("the pods form one cluster, which grows, shrinks, and takes back a first pod that has lost its volume", async () => {
   const directory = mkdtempSync(join(tmpdir(), "gyre-kubernetes-"));
   const secret = join(directory, "cluster-secret");
   writeFileSync(secret, `${"ab".repeat(32)}\n`);
   const pods = planPods();
   // Includes ports for the pod that is added later.
   const local = await LocalPods.create(pods.length + 1, directory);
-  const start = (pod: Pod, more: Record<string, string>) =>
-    local.start(pod, { ...more, GYRE_CLUSTER_SECRET_FILE: secret });
+  const start = (pod: Pod) =>
+    local.start(pod, { GYRE_CLUSTER_SECRET_FILE: secret, GYRE_PARTITIONS: "64" });
   const nodes: ServeNode[] = [];
   try {
-    for (const pod of pods) {
-      const node = start(pod, {});
-      nodes.push(node);
-      await node.ready(60_000);
-    }
+    nodes.push(...pods.map(start));
+    for (const node of nodes) await node.ready(60_000);
     const [first, second] = nodes;
     const [pod] = pods;
     if (first === undefined || second === undefined || pod === undefined)
       throw new Error("No pods");
     const key = "/v1/kv/default/key?consistency=all";
     expect((await ask(`${first.url}${key}`, { method: "PUT", body: "value" })).status).toBe(204);
-    expect(await first.stop()).toBe(0);
-    const again = start(pod, { FIRST_JOIN: "http://gyre-1.gyre-nodes:7071" });
-    nodes.push(again);
-    await again.ready(60_000);
-    expect((await ask(`${again.url}/v1/kv/default/key`)).body.toString()).toBe("value");
     // `replicas: 4`, and back by the steps of deploy/README.md.
     const [, , , fourth] = planPods(pods.length + 1);
     if (fourth === undefined) throw new Error("No fourth pod");
-    const more = start(fourth, {});
+    const more = start(fourth);
     nodes.push(more);
-    await admitNewcomer(again.url);
+    await admitNewcomer(first.url);
     await more.ready(120_000);
-    gyre("cluster", "ring", "--wait", "--url", again.url);
-    expect(gyre("cluster", "ring", "--url", again.url)).toMatch(/(?: stays +768\n.*){4}/);
-    gyre("cluster", "leave", more.url, "--yes", "--wait", "--url", again.url);
+    gyre("cluster", "ring", "--wait", "--url", first.url);
+    expect(gyre("cluster", "ring", "--url", first.url)).toMatch(/(?: stays +48\n.*){4}/);
+    gyre("cluster", "leave", more.url, "--yes", "--wait", "--url", first.url);
     expect(await more.ended).toBe(0);
-    expect((await ask(`${again.url}/v1/kv/default/key`)).body.toString()).toBe("value");
+    expect((await ask(`${first.url}/v1/kv/default/key`)).body.toString()).toBe("value");
+
+    const create = ["token", "create", "operator", "--allow", "admin", "--url", first.url];
+    const token = gyre(...create, "--cluster-secret-file", secret).trim();
+    first.signal("SIGKILL");
+    await first.ended;
+    rmSync(join(directory, pod.name), { recursive: true });
+    const again = start(pod);
+    nodes.push(again);
+    await expectRejoin(again, token, 3, "key", "value");
   } finally {
     for (const node of nodes) node.signal("SIGKILL");
     await Promise.all(nodes.map((node) => node.ended));

@@ -2,11 +2,15 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
-import { isAlive } from "../support/harness/dev-cluster.ts";
+import { planRegions } from "../../deploy/regions/plan.ts";
+import { gyreCommand, isAlive } from "../support/harness/dev-cluster.ts";
+import { ask, until } from "../support/harness/requests.ts";
+import { ServeNode } from "../support/harness/serve-node.ts";
+import { expectRejoin } from "./support/rejoin.ts";
 
 const SCRIPT = resolve(import.meta.dirname, "../../deploy/regions.ts");
 const TIMEOUT_MS = 90_000;
@@ -22,6 +26,11 @@ interface Shown {
 const directory = mkdtempSync(join(tmpdir(), "gyre-regions-"));
 const shown: Shown[] = [];
 let script: ChildProcess;
+let returned: ServeNode | undefined;
+
+const readToken = (): string => readFileSync(join(directory, "operator-token"), "utf8").trim();
+const send = (url: string, init: RequestInit = {}): Promise<Response> =>
+  fetch(url, { ...init, headers: { authorization: `Bearer ${readToken()}` } });
 
 beforeAll(async () => {
   const child = spawn(process.execPath, [SCRIPT, "--data", directory, "--shift", String(SHIFT)], {
@@ -37,12 +46,26 @@ beforeAll(async () => {
   throw new Error("deploy/regions.ts ended before the cluster was ready");
 }, TIMEOUT_MS);
 
-afterAll(() => {
+afterAll(async () => {
+  await returned?.stop();
   script.kill("SIGKILL");
   rmSync(directory, { recursive: true, force: true });
 });
 
 describe("the three regions without containers", () => {
+  test(
+    "need a token",
+    async () => {
+      for (const { url } of shown) {
+        const isClosed = async () =>
+          (await ask(`${url}/v1/kv/default/a`)).status === 401 || undefined;
+        await until(`${url} to know the token`, isClosed);
+        expect((await send(`${url}/v1/kv/default/a`)).status).toBe(404);
+      }
+    },
+    TIMEOUT_MS,
+  );
+
   test(
     "read in each region what was put in another",
     async () => {
@@ -56,16 +79,34 @@ describe("the three regions without containers", () => {
       ]);
       for (const [index, node] of shown.entries()) {
         const key = `v1/kv/default/${node.region}-${index}`;
-        const put = await fetch(`${node.url}/${key}?sloppy=false`, { method: "PUT", body: key });
+        const put = await send(`${node.url}/${key}?sloppy=false`, { method: "PUT", body: key });
         expect(put.status).toBe(204);
         for (const reader of shown) {
-          const got = await fetch(`${reader.url}/${key}?sloppy=false`);
+          const got = await send(`${reader.url}/${key}?sloppy=false`);
           expect([reader.region, await got.text()]).toEqual([reader.region, key]);
         }
       }
     },
     TIMEOUT_MS,
   );
+
+  test("take back the first node after it has lost its disk", async () => {
+    const [first = expect.unreachable()] = planRegions({
+      compose: readFileSync(join(SCRIPT, "../compose.yaml"), "utf8"),
+      directory,
+      secretFile: join(directory, "cluster-secret"),
+      portShift: SHIFT,
+      variables: {},
+    });
+    const { pid } = shown.find(({ url }) => url === first.url) ?? expect.unreachable();
+    const put = { method: "PUT", body: "value" };
+    expect((await send(`${first.url}/v1/kv/default/kept?consistency=all`, put)).status).toBe(204);
+    process.kill(pid, "SIGKILL");
+    await until("its end", () => !isAlive(pid) || undefined);
+    rmSync(join(directory, first.name), { recursive: true });
+    returned = new ServeNode(first.name, first.url, gyreCommand("node"), [], first.environment);
+    await expectRejoin(returned, readToken(), 6, "kept", "value");
+  }, 300_000);
 
   test(
     "keep serving when one region is killed",
@@ -75,8 +116,8 @@ describe("the three regions without containers", () => {
       const left = shown.filter((node) => node.region !== "us");
       for (const node of left) {
         const key = `${node.url}/v1/kv/default/after-${node.pid}`;
-        expect((await fetch(key, { method: "PUT", body: "x" })).status).toBe(204);
-        expect(await (await fetch(key)).text()).toBe("x");
+        expect((await send(key, { method: "PUT", body: "x" })).status).toBe(204);
+        expect(await (await send(key)).text()).toBe("x");
       }
     },
     TIMEOUT_MS,

@@ -39,23 +39,25 @@ clusterSecret:
 allowAnonymous: false
 
 peerTls:
-  # TLS between nodes, with certificates derived from the cluster secret. A running cluster needs two upgrades.
+  # Nodes use TLS between them, with certificates derived from the cluster secret. False sends their traffic in plaintext.
+  enabled: true
+  # True never accepts plaintext. Otherwise a cluster accepts it while a member is too old for TLS, or has it turned off.
   auto: false
-  # A Secret with `tls.crt`, `tls.key` and `ca.crt`, as cert-manager writes it. It turns on TLS between nodes.
+  # A Secret with `tls.crt`, `tls.key` and `ca.crt`, as cert-manager writes it, in place of the derived certificates.
   existingSecret: ""
 
 https:
   # A Secret of the type kubernetes.io/tls. It turns on HTTPS for clients. A renewal needs no restart.
   existingSecret: ""
   servicePort: 443
-  # Takes plain HTTP out of the Service and the NetworkPolicy, except for the backup job.
-  only: false
+  # With a certificate, only the backup job may use plain HTTP. True keeps it for all, while clients move to HTTPS.
+  allowPlain: false
 
 # Listens on IPv6 as well as IPv4. Needed where pods have only IPv6 addresses.
 ipv6: false
 
 service:
-  # ClusterIP, NodePort or LoadBalancer. Without `https.only`, the last two expose plain HTTP.
+  # ClusterIP, NodePort or LoadBalancer. Give the last two a certificate, in `https.existingSecret`.
   type: ClusterIP
   annotations: {}
   loadBalancerSourceRanges: []
@@ -137,7 +139,8 @@ monitoring:
 
 backup:
   enabled: false
-  # s3://BUCKET/PREFIX
+  # s3://BUCKET/PREFIX. If it is empty and the cluster has had any backup, take its first point with
+  # `kubectl create job first-point --from=cronjob/NAME-begin`.
   repository: ""
   schedule: "*/15 * * * *"
   keep: 30d

@@ -5,7 +5,7 @@ import { HOST_NAME } from "./host.ts";
 import type { Version } from "./images.ts";
 import { type Operator, PODS } from "./operator.ts";
 
-/** Three pods must fit on the guest's one processor, which is also too slow for TLS between them. */
+/** Three pods must fit on the guest's one processor. */
 const VALUES = ["region=eu", "resources.requests.cpu=250m"];
 
 interface Member {
@@ -72,7 +72,8 @@ export async function runChecks(operator: Operator, old: Version, today: Version
   assert.notEqual(operator.get(`pod/${PODS[1]}`, "{.status.podIP}"), address);
   await check(old, "a deleted pod returns as the same member at a new address");
 
-  operator.helm(today, ["createCluster=false"]);
+  // The emulated processor is too slow for TLS between the pods.
+  operator.helm(today, ["createCluster=false", "peerTls.enabled=false"]);
   await check(today, "Helm upgrades to today's chart and image");
   checkPermissions(operator);
   const warning = `Host ${HOST_NAME} in region eu runs nodes that count as 3 machines`;

@@ -138,7 +138,9 @@ function commandInside(words: readonly string[], name: RegExp): readonly string[
   if (!words.includes("exec") && !words.includes("run")) return [];
   const at = words.findIndex((word) => name.test(word));
   const inside = at === -1 ? [] : words.slice(at + 1);
-  const own = inside[0] === "gyre" ? inside.slice(1) : inside;
+  // A shell may first read the token from its input.
+  const command = inside[0] === "sh" ? (inside[2] ?? "").split(" ").slice(1) : inside;
+  const own = command[0] === "gyre" ? command.slice(1) : command;
   return own.length === 0 ? [] : commandOf(own);
 }
 

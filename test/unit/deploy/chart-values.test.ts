@@ -32,6 +32,7 @@ describe.skipIf(spawnSync("helm", ["version"]).status !== 0)("the chart", () => 
         "nameOverride",
         "fullnameOverride",
         "peerTls.auto",
+        "peerTls.enabled",
         "https",
         "ipv6",
         "service",
@@ -154,8 +155,25 @@ describe.skipIf(spawnSync("helm", ["version"]).status !== 0)("the chart", () => 
     );
   });
 
-  test("with https.only, exposes no plain port, and still lets the backup job in", () => {
-    const at = render("https.existingSecret=web,https.only=true,service.type=LoadBalancer");
+  test("with https.allowPlain, serves both, also with the values of 0.8.0", () => {
+    const at = render("https.existingSecret=web,https.allowPlain=true,https.only=false");
+    expect(at("Service gyre.spec.ports")).toMatchObject([{ port: 7070 }, { port: 443 }]);
+    expect(at("NetworkPolicy gyre.spec.ingress.0")).toEqual({ ports: [{ port: 7070 }] });
+  });
+
+  test("begins a repository only in a job that is never scheduled", () => {
+    const at = render();
+    const args = at(`${BACKUP}.spec.containers.0.args`) as string[];
+    const begin = BACKUP.replace("gyre-backup", "gyre-begin");
+    expect(args).not.toContain("--new-repository");
+    expect(at(`${begin}.spec.containers.0.args`)).toEqual(args.toSpliced(3, 0, "--new-repository"));
+    expect(at(`${begin}.metadata`)).toEqual(at(`${BACKUP}.metadata`));
+    expect(at("CronJob gyre-begin.spec.suspend")).toBe(true);
+    expect(at("CronJob gyre-backup.spec.suspend")).toBeUndefined();
+  });
+
+  test("with a certificate, exposes no plain port, and still lets the backup job in", () => {
+    const at = render("https.existingSecret=web,service.type=LoadBalancer");
     expect(at("Service gyre.spec")).toMatchObject({
       type: "LoadBalancer",
       ports: [{ port: 443, targetPort: "https" }],
@@ -187,7 +205,9 @@ describe.skipIf(spawnSync("helm", ["version"]).status !== 0)("the chart", () => 
       warnings: [],
     });
     const service = { spec: { ipFamilies: ["IPv6"] } };
-    expect(parts.filter(({ kind }) => kind === "Service")).toMatchObject([service, service]);
+    expect(parts.filter(({ kind }) => kind === "Service")).toMatchObject(
+      new Array(3).fill(service),
+    );
   });
 
   test.each([

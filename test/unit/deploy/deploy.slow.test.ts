@@ -75,6 +75,19 @@ describe("compose.yaml", () => {
     expect([...new Set(services.flatMap(({ tmpfs }) => tmpfs ?? []))]).toEqual(["/tmp:exec"]);
   });
 
+  test("gives every node the same founders, and lets none serve without a token", () => {
+    const { services } = parse(compose, { merge: true });
+    for (const { name } of plan()) {
+      const environment = { ...services[name].environment, GYRE_CORES: "" };
+      expect(resolveServeConfig({ flags: {}, environment, file: null }).node).toMatchObject({
+        founders: ["http://eu-1:7071", "http://us-1:7071", "http://ap-1:7071"],
+        join: [],
+        open: false,
+        loopbackOnly: false,
+      });
+    }
+  });
+
   test("publishes no port beyond this machine", () => {
     const { services } = parse(compose, { merge: true }) as {
       services: Record<string, { ports?: string[] }>;
@@ -102,13 +115,6 @@ describe("the plan without containers", () => {
       expect(options.filter((option) => node.environment[option] === undefined)).toEqual([]);
       expect(Object.values(node.environment).join()).not.toMatch(/0\.0\.0\.0|-1:70|-2:70|\$\{/);
     }
-  });
-
-  test("lets the first node create the cluster unless a variable makes it join", () => {
-    const join = (variables: Record<string, string>) =>
-      plan(0, variables).find((node) => node.name === "eu-1")?.environment["GYRE_JOIN"];
-    expect(join({})).toBe("");
-    expect(join({ GYRE_FIRST_JOIN: "http://us-1:7071" })).toBe("http://127.0.0.1:8102");
   });
 
   test("shifts every port by the same offset", () => {
@@ -237,7 +243,7 @@ describe("the image", () => {
     const config = resolveServeConfig({ flags: {}, environment, file: null });
     // A published port forwards to the container's own address, not to its loopback.
     expect([config.listen?.host, config.node.url]).toEqual(["0.0.0.0", "http://127.0.0.1:7070"]);
-    expect(config.warnings).toEqual([]);
+    expect([config.node.open, config.warnings]).toEqual([false, []]);
   });
 
   test("runs a bundle, both as the command `gyre` and by its entry point", () => {

@@ -36,8 +36,20 @@ function checkPods(parts: () => Part[]): void {
       ({ environment }) =>
         resolveServeConfig({ flags: {}, environment, file: null }).node.bootstrapExpect,
     );
-    // In order, the second pod starts when the first is ready.
-    expect(expected).toEqual(policy === "Parallel" ? [3, 3, 3] : [1, 1, 1]);
+    expect([policy, expected]).toEqual(["Parallel", [3, 3, 3]]);
+  });
+
+  test("every pod needs tokens, has the same founders, and leaves TLS between nodes at its default", () => {
+    for (const { environment } of planPods(undefined, parts())) {
+      expect(resolveServeConfig({ flags: {}, environment, file: null }).node).toMatchObject({
+        founders: [0, 1, 2].map((index) => `http://gyre-${index}.gyre-nodes:7071`),
+        join: [],
+        autoReplace: true,
+        open: false,
+        loopbackOnly: false,
+      });
+      expect(environment["GYRE_PEER_TLS"]).toBeUndefined();
+    }
   });
 
   test("a pod keeps serving before it stops, and then has the 15 s that a stop may take", () => {
@@ -96,16 +108,6 @@ test("the manifest decides the number of nodes, and the guard covers its Statefu
   expect(binding.spec).toEqual({ policyName: policy.metadata.name, validationActions: ["Deny"] });
 });
 
-test("the first pod creates the cluster unless FIRST_JOIN is set, and the others always join", () => {
-  expect(variableAtStart(planPods(), "GYRE_JOIN")).toEqual(["", SEEDS, SEEDS]);
-  const other = "http://gyre-1.gyre-nodes:7071";
-  expect(variableAtStart(planPods(), "GYRE_JOIN", { FIRST_JOIN: other })).toEqual([
-    other,
-    SEEDS,
-    SEEDS,
-  ]);
-});
-
 test("the chart has the program's version, and its defaults fit its schema", () => {
   const read = (name: string) => parse(readFileSync(join(CHART, name), "utf8"));
   expect(read("Chart.yaml")).toMatchObject({ version: VERSION, appVersion: VERSION });
@@ -147,6 +149,7 @@ describe.skipIf(!hasHelm)("the chart", () => {
         .sort(),
     ).toEqual([
       ...[
+        "CronJob",
         "CronJob",
         "NetworkPolicy",
         "PodDisruptionBudget",
@@ -196,6 +199,8 @@ describe.skipIf(!hasHelm)("the chart", () => {
 
   test.each([
     ["peerTls.auto=true", "GYRE_PEER_TLS", "auto"],
+    ["env.GYRE_AUTO_REPLACE=false", "GYRE_AUTO_REPLACE", "false"],
+    ["peerTls.enabled=false", "GYRE_PEER_TLS", "off"],
     ["https.existingSecret=web", "GYRE_HTTPS_CERT", "/https/tls.crt"],
   ])("passes %s on", (value, variable, wanted) => {
     const planned = pods(value, "replicas=1,createCluster=false");
@@ -245,6 +250,8 @@ describe.skipIf(!hasHelm)("the chart", () => {
     ["podLabels.app\\.kubernetes\\.io/name=shop", "is set by the chart"],
     ["commonAnnotations.gyre/shrink-to=one", "use kubectl annotate"],
     ["https.only=true", "https.existingSecret"],
+    ["https.existingSecret=web,https.only=false", "a certificate now closes plain HTTP"],
+    ["peerTls.enabled=false,peerTls.auto=true", "remove peerTls.auto"],
     ["service.ipFamilies={IPv6}", "set ipv6 to true"],
   ])("refuses %s", (value, message) => {
     expect(() => renderChart(value)).toThrow(message);

@@ -121,8 +121,8 @@ describe("the pages", () => {
 
   test("name only environment variables that are read", () => {
     const names = MANUAL.flatMap((page) => text(page).match(/\bGYRE_[A-Z0-9_]+/g) ?? []);
-    // Read by compose.yaml and an example application.
-    const others = ["GYRE_FIRST_JOIN", "GYRE_URLS"];
+    // Read by an example application.
+    const others = ["GYRE_URLS"];
     const known = names.filter((name) => !others.includes(name)).map((name) => [name, "x"]);
     expect(known.length).toBeGreaterThan(40);
     expect(findUnknownVariables(Object.fromEntries(known))).toEqual([]);

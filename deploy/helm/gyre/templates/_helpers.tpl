@@ -64,9 +64,14 @@ securityContext: {{ toJson $context }}
 {{ .Values.serviceAccountName | default ((.Values.serviceAccount).create | default false | ternary (include "gyre.name" .) "") }}
 {{- end }}
 
+{{/* Not empty if clients get HTTPS, and no plain HTTP. */}}
+{{- define "gyre.isHttpsOnly" -}}
+{{ if and (.Values.https).existingSecret (not (.Values.https).allowPlain) }}true{{ end }}
+{{- end }}
+
 {{/* Plain HTTP to the nodes that are ready. */}}
 {{- define "gyre.plainUrl" -}}
-http://{{ include "gyre.name" . }}{{ if (.Values.https).only }}-plain{{ end }}:7070
+http://{{ include "gyre.name" . }}{{ if include "gyre.isHttpsOnly" . }}-plain{{ end }}:7070
 {{- end }}
 
 {{- define "gyre.secretName" -}}

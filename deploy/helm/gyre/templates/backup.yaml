@@ -1,16 +1,27 @@
-{{- with .Values.backup }}
+{{- $name := include "gyre.name" . }}
+{{- range $job := list "backup" "begin" }}
+{{- with $.Values.backup }}
 {{- if .enabled }}
-{{- $name := include "gyre.name" $ }}
+{{- $begins := eq $job "begin" }}
+---
+{{- if $begins }}
+# Never scheduled. It takes the first point in an empty repository, for a cluster that has been backed up before:
+#   kubectl create job first-point --from=cronjob/{{ $name }}-begin
+{{- else }}
 # Each run adds one restore point.
+{{- end }}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
-  name: {{ $name }}-backup
+  name: {{ $name }}-{{ $job }}
   namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "gyre.labels" $ | nindent 4 }}
   {{- include "gyre.annotations" (list $.Values.commonAnnotations) | nindent 2 }}
 spec:
   schedule: {{ quote .schedule }}
+  {{- if $begins }}
+  suspend: true
+  {{- end }}
   concurrencyPolicy: Forbid
   startingDeadlineSeconds: 600
   jobTemplate:
@@ -38,6 +49,9 @@ spec:
                 - backup
                 - --cluster
                 - {{ quote .repository }}
+                {{- if $begins }}
+                - --new-repository
+                {{- end }}
                 {{- with .keep }}
                 - {{ printf "--keep=%s" . | quote }}
                 {{- end }}
@@ -63,5 +77,6 @@ spec:
             {{- range .extraVolumes }}
             - {{ toJson . }}
             {{- end }}
+{{- end }}
 {{- end }}
 {{- end }}

@@ -18,7 +18,7 @@ spec:
     matchLabels: {{- include "gyre.selector" $ | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    {{- if not ($.Values.https).only }}
+    {{- if not (include "gyre.isHttpsOnly" $) }}
     - ports: {{ include "gyre.policyPorts" (list (list 7070) 7170 $cores) }}
       {{- with $clients }}
       from: {{ toJson . }}

@@ -8,8 +8,12 @@
 {{- if and (regexMatch "IPv6|DualStack" (toJson $families)) (not .Values.ipv6) }}
   {{- fail "The Services would have IPv6 addresses, on which no pod listens: set ipv6 to true" }}
 {{- end }}
-{{- if and $https.only (not $https.existingSecret) }}
-  {{- fail "https.only would leave clients no port: name a certificate in https.existingSecret" }}
+{{- $isHttpsOnly := include "gyre.isHttpsOnly" . }}
+{{- /* Releases of 0.8.0 have `https.only` among their values. One that served plain clients must choose. */}}
+{{- if and $https.only (not $isHttpsOnly) }}
+  {{- fail "https.only needs a certificate in https.existingSecret, and excludes https.allowPlain" }}
+{{- else if and $isHttpsOnly (hasKey $https "only") (not $https.only) }}
+  {{- fail "https.only is false, but a certificate now closes plain HTTP. Set https.only to true, or https.allowPlain to true while clients still use it" }}
 {{- end -}}
 apiVersion: v1
 kind: Service
@@ -29,13 +33,13 @@ spec:
   {{- with $families }}{{ toYaml . | nindent 2 }}{{ end }}
   selector: {{- include "gyre.selector" . | nindent 4 }}
   ports:
-    {{- if not $https.only }}
+    {{- if not $isHttpsOnly }}
     - { name: clients, port: 7070 }
     {{- end }}
     {{- if $https.existingSecret }}
     - { name: https, port: {{ $https.servicePort | default 443 | int }}, targetPort: https }
     {{- end }}
-{{- if $https.only }}
+{{- if $isHttpsOnly }}
 ---
 # For the backup job, which could not verify a certificate for a public name.
 apiVersion: v1

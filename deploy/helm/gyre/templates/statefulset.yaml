@@ -22,10 +22,16 @@
   "GYRE_ADVERTISE_PEER" (printf "http://$(POD_NAME).%s:7071" $domain)
   "GYRE_INSECURE_ALLOW_ANONYMOUS" .Values.allowAnonymous
 }}
+{{- if not (hasKey (.Values.env | default dict) "GYRE_AUTO_REPLACE") }}
+  {{- $_ := set $env "GYRE_AUTO_REPLACE" true }}
+{{- end }}
 {{- if .Values.peerTls.existingSecret }}
   {{- $env = merge $env (dict "GYRE_PEER_CERT" "/tls/tls.crt" "GYRE_PEER_KEY" "/tls/tls.key" "GYRE_PEER_CA" "/tls/ca.crt") }}
 {{- end }}
-{{- if .Values.peerTls.auto }}
+{{- if eq (toString .Values.peerTls.enabled) "false" }}
+  {{- if or .Values.peerTls.auto .Values.peerTls.existingSecret }}{{ fail "peerTls.enabled is false: remove peerTls.auto and peerTls.existingSecret" }}{{ end }}
+  {{- $_ := set $env "GYRE_PEER_TLS" "off" }}
+{{- else if .Values.peerTls.auto }}
   {{- $_ := set $env "GYRE_PEER_TLS" "auto" }}
 {{- end }}
 {{- if $httpsSecret }}
