@@ -26,7 +26,7 @@ function rule(delimiter: string, depth: string): string[] {
 describe("gyre namespace", () => {
   test("alone shows its commands, and help knows both levels", async () => {
     expect(await platform.run("namespace")).toBe(2);
-    expect(platform.outText()).toMatch(/^ {2}create {2}Create a namespace$/m);
+    expect(platform.outText()).toMatch(/^ {2}create {11}Create a namespace$/m);
     expect(await platform.run("namespace", "--help")).toBe(0);
     expect(await platform.run("help", "namespace", "create")).toBe(0);
     expect(platform.outText()).toContain("USAGE  gyre namespace create NAME [options]");
