@@ -1,6 +1,8 @@
 /** A namespace refuses clients while it is restored, against whole nodes in this process. */
 import { afterAll, describe, expect, onTestFinished, setDefaultTimeout, test } from "bun:test";
+import { systemClock } from "../../../../runtimes/system/system-clock.ts";
 import { createClient } from "../../../../src/client/client.ts";
+import { sleep } from "../../../../src/env/worker.ts";
 import type { DataWorld } from "../../../../src/offline/data-tools.ts";
 import type { FakePlatform, FakeServer } from "../../../support/cli-platform.ts";
 import { LiveCluster } from "../../../support/live-cluster.ts";
@@ -216,6 +218,23 @@ describe("a namespace that existed", () => {
       expect(await call(method, path.replace("NAME", name), 2)).toBe("namespace_restoring");
     },
   );
+});
+
+test("closing and opening return only when a distant node knows of them", async () => {
+  const distant = await LiveCluster.start(7163, ["eu", "us", "ap"], {
+    carry: async (_from, to, _timeoutMs, deliver) => {
+      if (to === 2) await sleep(systemClock, 30);
+      return await deliver();
+    },
+  });
+  onTestFinished(() => distant.stop());
+  const headers = { "gyre-restore": "a".repeat(32) };
+  for (const restoring of [true, false]) {
+    const body = JSON.stringify({ restoring });
+    await ok(distant, "PUT", "/v1/namespaces/default", { headers, body });
+    const shown = await call("GET", "namespaces/default", 2, distant);
+    expect(shown.includes('"restoring":true')).toBe(restoring);
+  }
 });
 
 describe("a restore that is abandoned", () => {
