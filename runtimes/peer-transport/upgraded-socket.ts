@@ -16,7 +16,7 @@ export class UpgradedSocket implements StreamSocket {
   #linger: ReturnType<typeof setTimeout> | undefined;
   #wasUsed = false;
 
-  /** `isCurrent`: the TLS certificates have not been reloaded since the connection was made. */
+  /** `isCurrent`: since the connection was made, no certificate was reloaded, and its plaintext is still allowed. */
   constructor(
     socket: Socket,
     isCurrent: () => boolean,

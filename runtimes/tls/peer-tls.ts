@@ -7,7 +7,11 @@ import { isIP, type Socket, type TcpNetConnectOpts } from "node:net";
 import type { Server, TLSSocket } from "node:tls";
 import type { PeerTlsOptions } from "../../src/config/config-peer-tls.ts";
 import type { Env } from "../../src/env/env.ts";
-import { NO_EXPIRY_MS, type PeerTlsStatus } from "../../src/env/peer-tls-status.ts";
+import {
+  NO_EXPIRY_MS,
+  type PeerTlsStatus,
+  type PlaintextSwitch,
+} from "../../src/env/peer-tls-status.ts";
 import { clearTimeout, setTimeout } from "../system/real-timers.ts";
 import { AUTO_PROTOCOL, announcedAuthority, onFirstRecord, usesAuto } from "./client-hello.ts";
 import {
@@ -30,6 +34,8 @@ export interface TlsAttempt {
   readonly socket: TLSSocket;
   /** Connects again if the peer needs this node's other certificate. It has then received nothing of the request. */
   fallback(): TlsAttempt | null;
+  /** The peer took the connection, and ended it before it showed a certificate, as a node without TLS does. */
+  lacksTls(): boolean;
   /** Records the failure, and returns the cause if that is TLS. */
   failure(): string | null;
 }
@@ -43,8 +49,11 @@ interface Peer {
 /** How a socket gets from a host name to an address. */
 export type LookupOptions = Required<Pick<TcpNetConnectOpts, "lookup" | "autoSelectFamily">>;
 
-export class PeerTls implements PeerTlsStatus {
-  readonly allowsPlain: boolean;
+export class PeerTls implements PeerTlsStatus, PlaintextSwitch {
+  allowsPlain: boolean;
+  readonly isDefault: boolean;
+  /** Counted by the transport and the listener. */
+  plainRequests = 0;
   readonly failures: HandshakeFailures;
   /** At least one of these two is set. A connection uses one of them, for both its certificate and its trust. */
   readonly #files: PeerCertificate | null;
@@ -58,8 +67,10 @@ export class PeerTls implements PeerTlsStatus {
   ): Promise<PeerTls> {
     // Deno does not verify certificates reliably (docs/decisions/0038-one-port-with-and-without-tls.md).
     if ("Deno" in globalThis) {
-      const flag = options.isAuto === true ? "--peer-tls auto" : "--peer-cert";
-      throw new Error(`Cannot use ${flag} on Deno: run this node on Node or Bun`);
+      throw new Error(
+        "Cannot use TLS between nodes on Deno: run this node on Node or Bun, or give it --peer-tls off, and no " +
+          "other option for peer TLS, to send keys and values in plaintext (docs/operations/encryption.md)",
+      );
     }
     const derived = options.isAuto && secrets ? deriveCredentials(secrets) : null;
     const files = "certFile" in options ? await openPeerCertificate(options, env) : null;
@@ -67,19 +78,24 @@ export class PeerTls implements PeerTlsStatus {
       const { issuer, authorities } = derived;
       env.logger.info("peer-certificate-derived", { issuer, trusted: authorities.join(",") });
     }
-    return new PeerTls(options.allowsPlain, env, files, derived);
+    return new PeerTls(options, env, files, derived);
   }
 
   private constructor(
-    allowsPlain: boolean,
+    options: PeerTlsOptions,
     env: TlsEnv,
     files: PeerCertificate | null,
     derived: DerivedCredentials | null,
   ) {
-    this.allowsPlain = allowsPlain;
+    this.allowsPlain = options.allowsPlain;
+    this.isDefault = "isDefault" in options;
     this.failures = new HandshakeFailures(env);
     this.#files = files;
     this.#derived = derived;
+  }
+
+  refusePlain(): void {
+    this.allowsPlain = false;
   }
 
   close(): void {
@@ -99,8 +115,16 @@ export class PeerTls implements PeerTlsStatus {
     const to = { host, port, ...lookup, ...name, ...offer };
     const socket = tlsClient(this.#pems(derived), to).setNoDelay(true);
     const hasFallback = derived !== null && this.#files !== null;
+    let isInHandshake = false;
+    socket.once("connect", () => {
+      isInHandshake = true;
+    });
+    socket.once("secureConnect", () => {
+      isInHandshake = false;
+    });
     return {
       socket,
+      lacksTls: () => isInHandshake && verifyError(socket) === null,
       fallback: () =>
         hasFallback && verifyError(socket) !== null && !usesAuto(socket)
           ? this.#attempt(peer, lookup, null)

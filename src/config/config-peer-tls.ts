@@ -1,11 +1,12 @@
 /** The options for TLS between nodes. */
 import { ConfigError } from "./config-error.ts";
 import { choice, fileOption, option, switchOption, type ValuesOf } from "./config-option.ts";
+import { isLoopback } from "./loopback.ts";
 
 export const PEER_TLS_OPTIONS = {
   peerTls: option({
-    ...choice("auto", "auto"),
-    help: "Use TLS between nodes, with certificates derived from the cluster secret",
+    ...choice("auto|off", "auto", "off"),
+    help: "auto: always require TLS between nodes; off: plaintext. By default, peers beyond loopback use TLS",
     fallback: null,
   }),
   peerCert: fileOption(
@@ -28,14 +29,26 @@ export interface PeerTlsConfig {
   readonly allowsPlain: boolean;
 }
 
-/** Certificate files, `--peer-tls auto`, or both. */
+/** Certificate files, derived certificates (`isAuto`), or both. With `isDefault`, the node ends plaintext by itself. */
 export type PeerTlsOptions =
   | (PeerTlsConfig & { readonly isAuto?: boolean })
-  | { readonly isAuto: true; readonly allowsPlain: boolean };
+  | { readonly isAuto: true; readonly allowsPlain: boolean; readonly isDefault?: true };
 
-/** Null if none of the options is set. @throws ConfigError if one lacks another that it needs. */
-export function peerTlsOf(values: ValuesOf<typeof PEER_TLS_OPTIONS>): PeerTlsOptions | null {
+interface PeerValues extends ValuesOf<typeof PEER_TLS_OPTIONS> {
+  readonly peerListen: { readonly host: string };
+  readonly join: readonly string[] | undefined;
+  readonly founders: readonly string[] | undefined;
+}
+
+/** Null for plaintext. `peerUrl` is the advertised one. @throws ConfigError if the options do not fit together. */
+export function peerTlsOf(values: PeerValues, peerUrl: string): PeerTlsOptions | null {
   const { peerCert, peerKey, peerCa, peerAllowPlain: allowsPlain } = values;
+  if (values.peerTls === "off") {
+    if (!allowsPlain && (peerCert ?? peerKey ?? peerCa) === undefined) return null;
+    throw new ConfigError(
+      "Cannot use --peer-tls off with --peer-cert, --peer-key, --peer-ca or --peer-allow-plain, which are for TLS: remove one or the other",
+    );
+  }
   const isAuto = values.peerTls === "auto";
   if (peerCert !== undefined && peerKey !== undefined && peerCa !== undefined) {
     return { certFile: peerCert, keyFile: peerKey, caFile: peerCa, allowsPlain, isAuto };
@@ -49,12 +62,21 @@ export function peerTlsOf(values: ValuesOf<typeof PEER_TLS_OPTIONS>): PeerTlsOpt
   if (given !== undefined) {
     const missing = files.flatMap(([flag, file]) => (file === undefined ? [flag] : []));
     throw new ConfigError(
-      `Cannot use ${given} without ${missing.join(" and ")}: give all three files, or none of them and --peer-tls auto`,
+      `Cannot use ${given} without ${missing.join(" and ")}: give all three files, or none of them`,
     );
   }
   if (isAuto) return { isAuto, allowsPlain };
+  if (!staysOnLoopback(values, peerUrl)) {
+    return { isAuto: true, allowsPlain: true, ...(!allowsPlain && { isDefault: true }) };
+  }
   if (!allowsPlain) return null;
   throw new ConfigError(
-    "Cannot use --peer-allow-plain without --peer-tls auto, or --peer-cert, --peer-key and --peer-ca: it allows plaintext beside TLS",
+    "Cannot use --peer-allow-plain without --peer-tls auto, or --peer-cert, --peer-key and --peer-ca: peers on loopback use plaintext anyway",
   );
+}
+
+function staysOnLoopback(values: PeerValues, peerUrl: string): boolean {
+  const { peerListen, join = [], founders = [] } = values;
+  const hostOf = (url: string): string => new URL(url).hostname.replace(/^\[|\]$/g, "");
+  return [peerListen.host, ...[peerUrl, ...join, ...founders].map(hostOf)].every(isLoopback);
 }

@@ -166,7 +166,7 @@ function configOf(
     https,
     peerListen: values.peerListen,
     healthListen: values.healthListen ?? null,
-    peerTls: peerTlsOf(values),
+    peerTls: peerTlsOf(values, peerUrl),
     clusterSecretFile: values.clusterSecretFile ?? null,
     logLevel: values.logLevel,
     logFormat: values.logFormat ?? null,

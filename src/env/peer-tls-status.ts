@@ -9,7 +9,17 @@ export interface PeerTlsStatus {
   readonly expiresAtMs: number;
   /** The files on disk are unusable, and the previous ones are still in use. */
   readonly isReloadRefused: boolean;
-  /** `--peer-allow-plain`. */
+  /** With `--peer-allow-plain`, and by default until the node has switched. */
   readonly allowsPlain: boolean;
   readonly failedHandshakes: number;
+}
+
+/** What a node needs to end plaintext while it runs. */
+export interface PlaintextSwitch extends Pick<PeerTlsStatus, "allowsPlain"> {
+  /** The operator has given no option for TLS between nodes. */
+  readonly isDefault: boolean;
+  /** Requests that were exchanged with peers in plaintext, in either direction. */
+  readonly plainRequests: number;
+  /** From now on, the node neither makes nor serves a plain connection. */
+  refusePlain(): void;
 }

@@ -189,22 +189,22 @@ function encryption({ members }: Examined): Finding | null {
   if (plain.length + lenient.length === 0) return null;
   // A switch to TLS that began with certificate files must continue with files.
   const needsFiles = members.some(({ peerTls }) => peerTls && peerTls.expiresAtMs < NO_EXPIRY_MS);
-  const flags = needsFiles
-    ? "--peer-cert node.pem --peer-key node.key --peer-ca ca.pem"
-    : "--peer-tls auto";
+  const flags = needsFiles ? "--peer-cert node.pem --peer-key node.key --peer-ca ca.pem " : "";
   return {
     check: "encryption",
     severity: "warning",
     ...(plain.length > 0
       ? {
           problem: `Keys and values travel unencrypted to and from ${some(plain.map(nameOf))}`,
-          advice: "Restart the nodes one by one with TLS, as in docs/operations/encryption.md:",
-          command: `gyre serve ${flags} --peer-allow-plain ...`,
+          advice:
+            "Restart these nodes one by one with this release, on Node or Bun, and without --peer-tls off (docs/operations/encryption.md):",
+          command: needsFiles ? `gyre serve ${flags}--peer-allow-plain ...` : "gyre serve ...",
         }
       : {
           problem: `Unencrypted peer connections are still accepted by ${some(lenient.map(nameOf))}`,
-          advice: "Restart these nodes one by one without --peer-allow-plain:",
-          command: `gyre serve ${flags} ...`,
+          advice:
+            "By default that ends once all members are up and upgraded, and no HTTP proxy is between them. Restart nodes that have --peer-allow-plain one by one without it:",
+          command: `gyre serve ${flags}...`,
         }),
   };
 }

@@ -117,6 +117,7 @@ export class ChaosNode {
       "--data",
       this.data,
       ...this.#place.args,
+      ...(this.#runtime === "deno" && this.release === null ? ["--peer-tls", "off"] : []),
     ];
     const child = spawn("ip", ["netns", "exec", this.#place.namespace, ...program], {
       stdio: ["pipe", "pipe", "pipe"],

@@ -149,12 +149,18 @@ async function checkTraffic(): Promise<void> {
   assert.deepEqual(shown(encrypted), []);
   for (const address of ADDRESSES) must(address, "systemctl stop gyre");
   for (const address of ADDRESSES)
-    must(address, "sed -i /GYRE_PEER_TLS/d /etc/gyre/gyre.env; systemctl start gyre");
+    must(
+      address,
+      "sed -i s/GYRE_PEER_TLS=auto/GYRE_PEER_TLS=off/ /etc/gyre/gyre.env; systemctl start gyre",
+    );
   for (const address of ADDRESSES) must(address, "gyre setup");
   assert.deepEqual(shown(await capturePut()), [KEY, VALUE]);
   for (const address of ADDRESSES) must(address, "systemctl stop gyre");
   for (const address of ADDRESSES)
-    must(address, "echo GYRE_PEER_TLS=auto >> /etc/gyre/gyre.env; systemctl start gyre");
+    must(
+      address,
+      "sed -i s/GYRE_PEER_TLS=off/GYRE_PEER_TLS=auto/ /etc/gyre/gyre.env; systemctl start gyre",
+    );
   console.log(
     `${encrypted.length} bytes of peer traffic show neither key nor value; without TLS, both`,
   );

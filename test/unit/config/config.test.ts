@@ -60,6 +60,28 @@ describe("configuration of serve", () => {
     );
   });
 
+  test("peers beyond loopback use TLS unless --peer-tls off says otherwise", () => {
+    const tlsOf = (flags: ConfigSources["flags"]) =>
+      resolve({ flags: { clusterSecretFile: "s", ...flags } }).peerTls;
+    const remote = { peerListen: "10.0.0.1:7071" };
+    const lenient = { isAuto: true, allowsPlain: true } as const;
+    for (const flags of [
+      remote,
+      { peerListen: "0.0.0.0:7071", advertisePeer: "http://127.0.0.1:7071" },
+      { peerListen: "127.0.0.1:7071", advertisePeer: "http://tunnel.example:7071" },
+      { peerListen: "127.0.0.1:7071", join: "http://10.0.0.2:7071" },
+    ]) {
+      expect(tlsOf(flags)).toEqual({ ...lenient, isDefault: true });
+    }
+    expect(tlsOf({})).toBeNull();
+    expect(tlsOf({ peerListen: "[::1]:7071", join: "http://localhost:7073" })).toBeNull();
+    expect(tlsOf({ ...remote, peerTls: "off" })).toBeNull();
+    expect(tlsOf({ ...remote, peerTls: "auto" })).toEqual({ isAuto: true, allowsPlain: false });
+    expect(tlsOf({ ...remote, peerAllowPlain: true })).toEqual(lenient);
+    for (const other of [{ peerAllowPlain: true }, { peerCa: "a" }])
+      expect(() => tlsOf({ peerTls: "off", ...other })).toThrow("Cannot use --peer-tls off with");
+  });
+
   test("--peer-tls auto stands alone or beside all three files", () => {
     const tlsOf = (flags: ConfigSources["flags"]) => resolve({ flags }).peerTls;
     const files = { peerCert: "c", peerKey: "k", peerCa: "a" };
@@ -69,7 +91,7 @@ describe("configuration of serve", () => {
     });
     expect(tlsOf({ peerTls: "auto", ...files })).toMatchObject({ isAuto: true, caFile: "a" });
     expect(tlsOf(files)).toMatchObject({ isAuto: false, caFile: "a" });
-    expect(() => tlsOf({ peerTls: "on" })).toThrow('Cannot use --peer-tls "on", want auto');
+    expect(() => tlsOf({ peerTls: "on" })).toThrow('Cannot use --peer-tls "on", want auto or off');
     expect(() => tlsOf({ peerTls: "auto", peerCa: "a" })).toThrow("--peer-ca without --peer-cert");
     expect(() => tlsOf({ peerAllowPlain: true })).toThrow("without --peer-tls auto");
   });

@@ -156,8 +156,29 @@ describe.skipIf(RUNTIME === "deno")("TLS between nodes", () => {
     expect(await Promise.all(first.map(call))).toEqual(first.map((text) => `200 ${text}`));
     expect(await call("a secret")).toBe("200 a secret");
     expect(passed().includes("a secret")).toBe(from === "plain" || to === "plain");
-    if (from === "strict") expect(passed()).not.toContain("POST");
+    if (from !== "plain" && to !== "plain") expect(passed()).not.toContain("POST");
     expect(said.some((line) => line.startsWith("peer-without-tls"))).toBe(from === "plain");
+  });
+
+  test("ends plaintext on a connection that is already open, at either end", async () => {
+    const [listener, caller] = [await tlsOf("switching"), await tlsOf("switching")];
+    const toSwitching = calling((await listening(listener)).url, null);
+    const plain = await listening(null);
+    const toPlain = calling(plain.url, caller);
+    expect([await toSwitching("x"), await toPlain("x")]).toEqual(["200 x", "200 x"]);
+    listener?.refusePlain();
+    caller?.refusePlain();
+    expect(await toSwitching("x")).toBe("426 ");
+    expect(await toPlain("a secret")).toContain("needs --peer-allow-plain");
+    expect(plain.passed()).not.toContain("a secret");
+  });
+
+  test("does not fall back to plaintext with a peer whose certificate it refuses", async () => {
+    const { url, passed } = await listening(
+      await open("stranger", "other-ca", { allowsPlain: true }),
+    );
+    expect(await calling(url, await tlsOf("switching"))("a secret")).toContain("is not signed");
+    expect(passed()).not.toContain("POST");
   });
 
   test("connects to a name's last address, and still sends the name", async () => {
@@ -498,7 +519,7 @@ describe.skipIf(RUNTIME === "deno")("--peer-tls auto", () => {
 test.skipIf(RUNTIME !== "deno")(
   "Deno refuses TLS between nodes before it reads a file",
   async () => {
-    await expect(open("none")).rejects.toThrow("Cannot use --peer-cert on Deno");
-    await expect(auto([OLD])).rejects.toThrow("Cannot use --peer-tls auto on Deno");
+    await expect(open("none")).rejects.toThrow("Cannot use TLS between nodes on Deno");
+    await expect(auto([OLD])).rejects.toThrow("give it --peer-tls off");
   },
 );

@@ -466,7 +466,7 @@ const PEER_PORT = /^Nodes speak to port \d{1,5} here/;
 function optionAdvice({ status, body }: PeerResponse): string | null {
   // Upgrade Required (runtimes/peer-transport/peer-head.ts).
   if (status === 426) {
-    return "This peer speaks TLS only: give this node --peer-tls auto, or --peer-cert, --peer-key and --peer-ca, as that peer has";
+    return "This peer speaks TLS only: give this node --peer-tls auto, or --peer-cert, --peer-key and --peer-ca, as that peer has. To admit a node without TLS, first restart the others with --peer-allow-plain";
   }
   if (status !== 404 || body.length > PROBLEM_BYTES_MAX) return null;
   try {

@@ -229,15 +229,15 @@ test.each<[string, Adjust]>([
 });
 
 test.each([
-  ["--peer-tls auto --peer-allow-plain", NO_EXPIRY_MS],
-  ["--peer-cert node.pem", Date.UTC(2200, 0)],
+  ["\\.\\.\\.$", NO_EXPIRY_MS],
+  ["--peer-cert node.pem .* --peer-allow-plain ", Date.UTC(2200, 0)],
 ])("a node without TLS is advised what the others have: %s", async (flags, expiresAtMs) => {
   const { run } = await start((options, index) => {
     const { tls: _, ...plain } = options;
     return index === 1 ? plain : withTls(() => ({ expiresAtMs }))(options, index);
   });
   const { findings } = JSON.parse((await run("doctor", "--json")).out) as { findings: Finding[] };
-  expect(findings.map(({ command }) => command)).toEqual(like(new RegExp(`^gyre serve ${flags} `)));
+  expect(findings.map(({ command }) => command)).toEqual(like(new RegExp(`^gyre serve ${flags}`)));
 });
 
 // Without inodes or quota, a disk shows free bytes. Nothing was counted, logged or found.
