@@ -11,6 +11,7 @@ import { explainDenial } from "../system/denied-access.ts";
 import { keepingOwner, keepOwnerOfEntries } from "../system/directory-owner.ts";
 import { endAbruptly } from "../system/exit.ts";
 import { ignoreInGit } from "../system/git-ignore.ts";
+import { refuseNewNodeWithoutDisk } from "../system/missing-disk.ts";
 import { createSystemFiles } from "../system/system-files.ts";
 import { discardMember, finishDiscards } from "./discards.ts";
 import type { HeldSocket } from "./held-socket.ts";
@@ -37,6 +38,7 @@ export async function openMachineHost(
   const { logger } = log;
   const root = resolve(config.dataDirectory);
   const { files } = keepingOwner({ files: createSystemFiles(NO_SQLITE), driver: NO_SQLITE }, root);
+  refuseNewNodeWithoutDisk(root);
   refuseCopiedBackup(files, root);
   const explained = (error: unknown): unknown => explainDenial(error, root);
   const run = await lockRunDirectory(root).catch((error) => Promise.reject(explained(error)));

@@ -21,6 +21,7 @@ import { expectAccessToValues, explainDenial } from "../system/denied-access.ts"
 import { keepingOwner } from "../system/directory-owner.ts";
 import { freeSpaceAt } from "../system/disk-size.ts";
 import { ignoreInGit } from "../system/git-ignore.ts";
+import { refuseNewNodeWithoutDisk } from "../system/missing-disk.ts";
 import { expectFilesForStart, longConnectionsMax, monitorOpenFiles } from "../system/open-files.ts";
 import { processStats } from "../system/process-stats.ts";
 import { sleep } from "../system/real-timers.ts";
@@ -90,6 +91,7 @@ export async function runNode(
   const dataDirectory = world.inMemory ? IN_MEMORY : resolve(config.dataDirectory);
   const opened: Opened[] = [];
   try {
+    if (!world.inMemory && config.member === null) refuseNewNodeWithoutDisk(dataDirectory);
     refuseCopiedBackup(files, dataDirectory);
     if (config.member === null) refuseSeveralMembers(files, dataDirectory);
     if (!world.inMemory) expectAccessToValues(dataDirectory);

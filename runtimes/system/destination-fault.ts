@@ -1,8 +1,8 @@
-/** Checks the destination of a backup or an export before anything is written there. */
+/** Checks the destination of a backup, a restore or an export before anything is written there. */
 import { accessSync, constants, mkdtempSync, readFileSync, rmdirSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import process from "node:process";
-import { missingDiskOf } from "./missing-disk.ts";
+import { describeMissingDisk, missingDiskOf } from "./missing-disk.ts";
 import { isInPrivateTmp } from "./private-tmp.ts";
 
 /** Implements `Files.destinationFault`. */
@@ -14,12 +14,7 @@ export function destinationFault(path: string): string | null {
     );
   }
   const disk = missingDiskOf(path);
-  if (disk !== undefined) {
-    return (
-      `${disk.file} expects a disk at ${disk.point}, and none is mounted there. ` +
-      "Mount it. If that disk is no longer used, remove it from that file"
-    );
-  }
+  if (disk !== undefined) return describeMissingDisk(disk);
   switch (writeErrorCode(path)) {
     case "EROFS":
       return `read-only file system. ${requirements()}`;

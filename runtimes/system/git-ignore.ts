@@ -1,4 +1,4 @@
-/** Keeps a data directory inside a project out of its commits: it holds the values and the cluster secret. */
+/** Keeps a data directory or a backup out of the commits of a project: it holds the values, and perhaps a secret. */
 import { readdirSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve, sep } from "node:path";
 import process from "node:process";
@@ -7,22 +7,24 @@ import { replaceDurably } from "./replace-file.ts";
 
 const IGNORE_FILE = ".gitignore";
 /** What a node, a supervisor and `gyre dev` create, as git patterns. The nodes of `gyre dev` have their own file. */
-const OWN_ENTRIES = [
-  ...[IGNORE_FILE, "gyre.db*", "identity.*", "values", "high-water", "reserve", "secret", "lock"],
+const DATA_ENTRIES = [
+  ...["gyre.db*", "identity.*", "values", "high-water", "reserve", "secret", "lock"],
   ...["backups", "machine.json", "members", "supervisor", "drained"],
   ...["dev.json", "cluster-secret", "log"],
 ];
 
 /**
  * Gives a directory below the current one a `.gitignore`, unless it has one. If the directory also holds files of the
- * project, that names only Gyre's, so that no work is left out of a commit.
+ * project, that names only `entries`, so that no work is left out of a commit.
  */
-export function ignoreInGit(directory: string): void {
+export function ignoreInGit(directory: string, entries: readonly string[] = DATA_ENTRIES): void {
   try {
     if (!isBelowCurrent(directory)) return;
     const names = readdirSync(directory);
     if (names.includes(IGNORE_FILE)) return;
-    const patterns = names.every(isOwn) ? ["*"] : OWN_ENTRIES.map((pattern) => `/${pattern}`);
+    const own = [IGNORE_FILE, ...entries];
+    const isAllOwn = names.every((name) => isAmong(own, name));
+    const patterns = isAllOwn ? ["*"] : own.map((pattern) => `/${pattern}`);
     const lines = ["# Created by Gyre, whose data and secret do not belong in git.", ...patterns];
     const path = join(directory, IGNORE_FILE);
     replaceDurably(path, (temporary) =>
@@ -40,8 +42,8 @@ function isBelowCurrent(directory: string): boolean {
   return current !== dirname(current) && resolve(directory).startsWith(current + sep);
 }
 
-function isOwn(name: string): boolean {
-  return OWN_ENTRIES.some((pattern) =>
+function isAmong(patterns: readonly string[], name: string): boolean {
+  return patterns.some((pattern) =>
     pattern.endsWith("*") ? name.startsWith(pattern.slice(0, -1)) : name === pattern,
   );
 }

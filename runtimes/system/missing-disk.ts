@@ -1,5 +1,5 @@
 /** Recognizes a path whose disk is not mounted. What is written there lands on the disk below, and is hidden later. */
-import { readdirSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { followLinks, parseMounts, unescapeField } from "./mounts.ts";
 import { readIfThere } from "./read-if-there.ts";
 
@@ -21,6 +21,7 @@ const SYSTEM_FILES: MountFiles = {
   fstab: "/etc/fstab",
   units: "/etc/systemd/system",
 };
+const NODE_FILES = ["identity.json", "gyre.db"];
 /** The second field of a line of fstab(5), if it is a path. */
 const FSTAB_POINT = /^[ \t]*[^#\s]\S*[ \t]+(\/\S*)/gm;
 const UNIT_POINT = /^[ \t]*Where[ \t]*=[ \t]*(\/.*?)\s*$/m;
@@ -38,6 +39,29 @@ export function missingDiskOf(
     // A chroot has no mount at its root.
     return realPoint !== "/" && real.startsWith(`${realPoint}/`) && !mounted.includes(realPoint);
   });
+}
+
+/** What is wrong and what to do, without a final period. */
+export function describeMissingDisk({ file, point }: ExpectedDisk): string {
+  return (
+    `${file} expects a disk at ${point}, and none is mounted there. ` +
+    "Mount it. If that disk is no longer used, remove it from that file"
+  );
+}
+
+/**
+ * A node that started there would be new and empty, and the disk would later hide its writes. A directory that already
+ * holds a node is accepted: that node runs without the disk, and its operator may only have left a line in fstab.
+ * @throws Error with advice for the operator.
+ */
+export function refuseNewNodeWithoutDisk(
+  directory: string,
+  files: MountFiles = SYSTEM_FILES,
+): void {
+  if (NODE_FILES.some((name) => existsSync(`${directory}/${name}`))) return;
+  const disk = missingDiskOf(directory, files);
+  if (disk === undefined) return;
+  throw new Error(`Cannot start a new node in ${directory}: ${describeMissingDisk(disk)}`);
 }
 
 function expectedDisks({ fstab, units }: MountFiles): ExpectedDisk[] {

@@ -29,6 +29,7 @@ const REMEDY = "root \\(uid 0\\) must own.*ReadWritePaths";
 const DELETED = new RegExp(`^<3>.*private temporary.*${REMEDY}`, "m");
 const READ_ONLY = new RegExp(`^<3>.*read-only file system.*${REMEDY}`, "m");
 const UNMOUNTED = /^<3>.*\/etc\/fstab expects a disk at .*\/absent, and none is mounted/m;
+const UNMOUNTED_AT_START = /Cannot start a new node in .*expects a disk at .*\/absent, and none/;
 const DENIED = new RegExp(`^<3>.*permission denied.*${REMEDY}`, "m");
 
 let enter: string[];
@@ -112,6 +113,16 @@ describe.skipIf(lackOf("root") !== null)("in a service's mount namespace", () =>
     expect(shell("find private")).toBe("private\nprivate/inner\n");
   });
 
+  test.each(["", " --cores 2"])(
+    "gyre serve%s starts no new node without its disk",
+    async (cores) => {
+      const [client, peer] = await freePorts(2);
+      const addresses = `--listen 127.0.0.1:${client} --peer-listen 127.0.0.1:${peer}`;
+      await ends(`serve --data absent/gyre ${addresses}${cores}`, 1, UNMOUNTED_AT_START);
+      expect(shell("find absent")).toBe("absent\n");
+    },
+  );
+
   test("a schedule outlasts a disk that is read-only for a while", async () => {
     const schedule = start("backup --cluster flaky --every 1s");
     try {
@@ -134,6 +145,7 @@ describe.skipIf(lackOf("root") !== null)("in a service's mount namespace", () =>
     await node.stop();
     await ends("backup --data data --to private/a", 1, DELETED);
     await ends("backup --data data --to copy", 0);
+    await ends("restore copy --data absent/gyre --whole-cluster", 1, UNMOUNTED);
     await ends("restore copy --data new-disk --whole-cluster", 0);
     await serve("new-disk");
     await askWhenReady(`${node.url}/v1/kv/default/key`);

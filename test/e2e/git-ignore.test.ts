@@ -1,4 +1,4 @@
-/** What git sees of a data directory that is inside a project, and holds a file of the project too. */
+/** What git sees of a data directory or a backup that is inside a project, and holds a file of the project too. */
 import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -62,4 +62,29 @@ test("git sees no file of gyre dev", async () => {
   } finally {
     await cluster.stop();
   }
+});
+
+test("git sees no file of a backup, a repository or a restored node", async () => {
+  const port = await freePortRange([0, 1]);
+  const url = `http://127.0.0.1:${port}`;
+  const inProject = ["-c", 'cd "$0" && exec "$@"', project, ...gyreCommand(E2E_RUNTIME)];
+  const expectIgnored = (line: string, written: string): void => {
+    execFileSync("sh", [...inProject, ...line.split(" ")], { stdio: "pipe", timeout: 60_000 });
+    expect(existsSync(join(project, written))).toBe(true);
+    expect(untracked()).toBe("data/prices.csv\nmixed/notes.txt\n");
+  };
+  mkdirSync(join(project, "mixed"));
+  writeFileSync(join(project, "mixed/notes.txt"), "");
+  const addresses = ["--listen", `127.0.0.1:${port}`, "--peer-listen", `127.0.0.1:${port + 1}`];
+  const node = new ServeNode("node", url, ["sh", ...inProject], ["--data", "node", ...addresses]);
+  try {
+    await node.ready(60_000);
+    expect((await ask(`${url}/v1/kv/default/key`, { method: "PUT", body: "v" })).status).toBe(204);
+    expectIgnored(`backup --cluster mixed --incremental --url ${url}`, "mixed/parts");
+    expectIgnored(`backup --cluster data --url ${url}`, "data/records");
+  } finally {
+    await node.stop();
+  }
+  expectIgnored("backup --data node --to copy --with-secret", "copy/gyre.db");
+  expectIgnored("restore copy --data restored --whole-cluster", "restored/gyre.db");
 });

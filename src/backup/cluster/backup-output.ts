@@ -28,6 +28,7 @@ import { wasBeingRestored } from "./whole-namespaces.ts";
 
 /** A backup never overwrites a file, and is never mixed with a node's data or its backup. */
 const USED_FILES = [...SUMMED_FILES, SUMS_FILE, "gyre.db", "dev.json"];
+const OWN_FILES = [...SUMMED_FILES, SUMS_FILE, STATE_FILE];
 
 const STATE_VERSION = 1;
 const STATE = z.strictObject({
@@ -89,6 +90,7 @@ export class BackupOutput {
     }
     const state = (resumes ? found : undefined) ?? newState(platform, catalog, sum);
     await platform.files.makeDirectory(directory);
+    platform.ignoreInGit(directory, OWN_FILES);
     // The state comes first, because records without one cannot be resumed.
     await writeJson(platform, `${directory}/${STATE_FILE}`, state);
     const writer = await platform.files.openWrite(records, state.bytes, SECRET);

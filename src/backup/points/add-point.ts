@@ -10,8 +10,15 @@ import type { Catalog, Session } from "../cluster/backup-session.ts";
 import { CompleteReads, readPositions } from "../cluster/complete-reads.ts";
 import { describeBeingRestored, wasBeingRestored } from "../cluster/whole-namespaces.ts";
 import { findParent, type Past, refuseOtherCluster } from "../repository/find-parent.ts";
-import { newPointId, type Point } from "../repository/point.ts";
+import {
+  newPointId,
+  PARTS_FOLDER,
+  POINTS_FOLDER,
+  type Point,
+  REPOSITORY_FILE,
+} from "../repository/point.ts";
 import { type Repository, VANISHED_ADVICE } from "../repository/repository.ts";
+import { isS3 } from "../repository/s3-address.ts";
 import { type PointSource, takePoint } from "../repository/take-point.ts";
 import { PointWriter } from "./point-writer.ts";
 
@@ -51,6 +58,9 @@ export async function addPoint(
     if (!isEmpty) throw alreadyBegun(repository);
   } else if (isEmpty) refuseIfBackedUpBefore(repository, catalog);
   if (owner === undefined) await repository.mark(catalog.clusterId);
+  const { name: place } = repository.store;
+  if (!isS3(place))
+    session.platform.ignoreInGit(place, [REPOSITORY_FILE, POINTS_FOLDER, PARTS_FOLDER]);
   const source = new ClusterSource(session, reads, repository, past, options);
   try {
     const { start, whyFull, positions, chainEntries } = await takePoint(source, past.parent);

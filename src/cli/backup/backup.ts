@@ -163,6 +163,8 @@ async function backupNode(platform: Platform, args: Flags): Promise<ExitCode> {
           manifest: await backupStoppedNode(platform, data, to, withSecret, args.json === true),
         }
       : await backupRunningNode(platform, args);
+  // The directory was empty, so all that it holds is the backup.
+  if (to !== undefined) platform.ignoreInGit(to, ["*"]);
   if (args.json === true) await printJson(platform, { path: made.path, ...made.manifest });
   else await platform.stdout.write(render(made.path, made.manifest));
   return EXIT.done;

@@ -9,7 +9,7 @@ import { shellWord } from "../../core/text/shell-word.ts";
 import { type Restored, type RestoredAccess, restoreData } from "../../offline/data-tools.ts";
 import { readMachineBackup, restoreMachine } from "../../offline/machine-tools.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "../../program/platform/errors.ts";
-import { checkPath } from "../../program/platform/paths.ts";
+import { checkDestination, checkPath } from "../../program/platform/paths.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { isoTime, printJson, terminalName } from "../../program/text/output.ts";
 import { booleanFlag, refuseFlags, valueFlag } from "../kit/arguments.ts";
@@ -179,6 +179,7 @@ async function restoreNode(platform: Platform, args: NodeFlags): Promise<ExitCod
     throw usageError("Missing --data: the data directory to create from a node's backup");
   }
   await checkPath(platform, "--data", args.data);
+  checkDestination(platform, args.data);
   const wholeCluster = args["whole-cluster"] === true;
   const { backup, data, "new-cluster": newCluster } = args;
   const world = await platform.openDataWorld(data);
@@ -193,6 +194,7 @@ async function restoreNode(platform: Platform, args: NodeFlags): Promise<ExitCod
       { cause },
     );
   });
+  platform.ignoreInGit(data);
   const ofTransactions = nodeTransactionsNote(manifest.namespacesWithTransactions, request);
   if (args.json === true) {
     await platform.stderr.write(ofTransactions);

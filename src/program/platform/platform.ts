@@ -164,8 +164,11 @@ export interface Platform extends Fetches {
   openDataWorld(directory?: string): Promise<DataWorld>;
   /** If root has created `path` in another user's `directory`, gives it to that user. */
   keepOwnerOf(directory: string, path: string): void;
-  /** Keeps a data directory below the current one out of git. Never throws. */
-  ignoreInGit(directory: string): void;
+  /**
+   * Keeps Gyre's files in a directory below the current one out of git. `entries` names them, with `*` for any ending;
+   * by default they are those of a data directory. Never throws.
+   */
+  ignoreInGit(directory: string, entries?: readonly string[]): void;
   /** Whether this process is root, and `directory` belongs to root. */
   isRootsOwn(directory: string): boolean;
   /** For `gyre setup`. */

@@ -2,7 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { missingDiskOf } from "../../../runtimes/system/missing-disk.ts";
+import { missingDiskOf, refuseNewNodeWithoutDisk } from "../../../runtimes/system/missing-disk.ts";
 
 const root = realpathSync(mkdtempSync(join(tmpdir(), "gyre-disks-")));
 afterAll(() => rmSync(root, { recursive: true }));
@@ -43,6 +43,19 @@ test.each([
 
 test.each(["present/a", "absent-not/a", "old/a", "alias/a"])("%s lacks no disk", (path) => {
   expect(missingDiskOf(at(path), files)).toBeUndefined();
+});
+
+test("a new node is refused without its disk, also in an empty directory", () => {
+  mkdirSync(at("absent/empty"), { recursive: true });
+  for (const path of ["absent/new", "absent/empty"])
+    expect(() => refuseNewNodeWithoutDisk(at(path), files)).toThrow(/new node.*expects a disk/);
+  expect(() => refuseNewNodeWithoutDisk(at("present/new"), files)).not.toThrow();
+});
+
+test.each(["identity.json", "gyre.db"])("a node that has its %s starts without it", (name) => {
+  mkdirSync(at(`absent/with-${name}`), { recursive: true });
+  writeFileSync(at(`absent/with-${name}/${name}`), "");
+  expect(() => refuseNewNodeWithoutDisk(at(`absent/with-${name}`), files)).not.toThrow();
 });
 
 test("nothing is missing where the mounts are unknown", () => {
