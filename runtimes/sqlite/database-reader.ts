@@ -2,7 +2,13 @@
 import { closeSync, fstatSync, openSync, read, readSync } from "node:fs";
 import { spareThreads } from "../../src/env/spare-threads.ts";
 import { SqliteError } from "../../src/env/sqlite.ts";
-import { framesOf, type ReadLog, readLogHeader } from "../../src/env/sqlite-log.ts";
+import {
+  FRAME_HEADER_BYTES,
+  framesOf,
+  LOG_HEADER_BYTES,
+  type ReadLog,
+  readLogHeader,
+} from "../../src/env/sqlite-log.ts";
 import { CAN_READ_AHEAD } from "../system/page-file.ts";
 import { fileIdOf } from "./close-unwritten.ts";
 
@@ -78,14 +84,28 @@ export class DatabaseReader {
     return { overwritten, keptPages };
   }
 
+  /** The page of each frame that `checkpointChanges` counts. It reads only their headers, which is much cheaper. */
+  loggedPages(): number[] {
+    const pages: number[] = [];
+    if (this.#log === null) return pages;
+    const header = Buffer.alloc(FRAME_HEADER_BYTES);
+    let salts: number | undefined;
+    for (let at = LOG_HEADER_BYTES; ; at += FRAME_HEADER_BYTES + this.pageBytes) {
+      if (readFully(this.#log, header, at) < header.length) return pages;
+      // The first salt changes with each restart of the log.
+      salts ??= header.readUInt32BE(8);
+      if (header.readUInt32BE(8) !== salts) return pages;
+      pages.push(header.readUInt32BE(0) - 1);
+    }
+  }
+
   readonly readLog: ReadLog = (from, bytesMax) => {
     const bytes = new Uint8Array(bytesMax);
     return bytes.subarray(0, this.#log === null ? 0 : readFully(this.#log, bytes, from));
   };
 
-  /** Blocks. The lock page, and what lies beyond the end of the file, read as zeros. */
-  readPage(page: number): Uint8Array {
-    const bytes = new Uint8Array(this.pageBytes);
+  /** Blocks. The lock page, and what lies beyond the end of the file, read as zeros. REQUIRES: `bytes` is all zeros. */
+  readPage(page: number, bytes: Uint8Array = new Uint8Array(this.pageBytes)): Uint8Array {
     const at = page * this.pageBytes;
     if (at !== LOCK_PAGE_AT) readFully(this.#descriptor(), bytes, at);
     return bytes;

@@ -28,6 +28,7 @@ export const BENCHMARKS = {
   peers: node("Gyre beside etcd and NATS KV", "bench/peers.ts"),
   atomic: node("atomic keys, counters and transactions", "bench/atomic.ts"),
   bulk: node("batches, lists and other bulk work", "bench/bulk/main.ts"),
+  erasure: node("what the erasure of old values adds to a put", "bench/erasure.ts"),
   application: node(
     "gets and puts through the default client, beside etcd3",
     "bench/client/application.ts",

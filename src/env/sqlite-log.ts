@@ -1,7 +1,7 @@
 /** The format of SQLite's write-ahead log: https://www.sqlite.org/fileformat2.html section 4. */
 
-const LOG_HEADER_BYTES = 32;
-const FRAME_HEADER_BYTES = 24;
+export const LOG_HEADER_BYTES = 32;
+export const FRAME_HEADER_BYTES = 24;
 /** The lowest bit gives the byte order of the checksums. */
 const MAGIC_LITTLE = 0x377f_0682;
 const MAGIC_BIG = 0x377f_0683;

@@ -6,15 +6,20 @@ const REST_MS = 2_000;
 /** A step does nothing while commits wait for an fsync, so the next one must not follow at once. */
 const RETRY_MS = 1;
 
-/** Returns free pages to the file system. */
+/** Returns free pages to the file system, and erases what old values have left behind. */
 export function spaceWorker(
   scheduler: Scheduler,
-  store: { whenSyncEnded(): Promise<void>; tidy(pages: number): boolean; isRenewing(): boolean },
+  store: {
+    whenSyncEnded(): Promise<void>;
+    tidy(pages: number): boolean;
+    isRenewing(): boolean;
+    isErasureLate(): boolean;
+  },
 ): Worker {
   return {
     name: "space",
     step: async () => {
-      if (store.isRenewing()) scheduler.noteBehind();
+      if (store.isRenewing() || store.isErasureLate()) scheduler.noteBehind();
       await scheduler.turn("space");
       await store.whenSyncEnded();
       return scheduler.runNow("space", (pages) => store.tidy(pages)) ? RETRY_MS : REST_MS;

@@ -10,6 +10,7 @@ test("releases as many pages as fit into a slice, and then polls every few secon
     whenSyncEnded: async () => {
       clock.nowMs += 1_000;
     },
+    isErasureLate: () => false,
     isRenewing: () => false,
     tidy: (pages) => {
       clock.nowMs += pages / 8;
@@ -22,9 +23,9 @@ test("releases as many pages as fit into a slice, and then polls every few secon
   expect(scheduler.spentMs.get("space")).toBe(40);
 });
 
-test.each([true, false])(
-  "only a renewal raises the share of the thread: %j",
-  async (isRenewing) => {
+test.each(["renewal", "late erasure", "neither"])(
+  "only a renewal or a late erasure raises the share of the thread: %s",
+  async (state) => {
     const scheduler = eagerScheduler(new TurnClock());
     let notes = 0;
     scheduler.noteBehind = () => void notes++;
@@ -32,8 +33,9 @@ test.each([true, false])(
     await spaceWorker(scheduler, {
       whenSyncEnded,
       tidy: () => true,
-      isRenewing: () => isRenewing,
+      isErasureLate: () => state === "late erasure",
+      isRenewing: () => state === "renewal",
     }).step();
-    expect(notes).toBe(Number(isRenewing));
+    expect(notes).toBe(Number(state !== "neither"));
   },
 );

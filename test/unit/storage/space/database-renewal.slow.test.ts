@@ -281,7 +281,10 @@ test.each(["sync", "rename"] as const)(
     expectWhole();
     mayFail = () => undefined;
     nowMs = 6 * 3_600_000 - 1;
-    expect(disk.tidy(100)).toBe(false);
+    // Only the erasure that is due by now has work to do.
+    do expect(disk.isRenewing()).toBe(false);
+    while (disk.tidy(100));
+    expect(disk.isRenewing()).toBe(false);
     nowMs++;
     while (disk.tidy(100)) await DONE;
     expect(events().at(-1)).toBe("database-renewed");

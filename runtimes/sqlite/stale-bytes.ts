@@ -1,0 +1,106 @@
+import type { DatabaseReader } from "./database-reader.ts";
+import {
+  type ByteRange,
+  findFreePages,
+  type OverflowChain,
+  partialChainsOf,
+  pointerMapPageOf,
+  unusedInTreePage,
+  viewOf,
+} from "./unused-space.ts";
+
+/** Types of pages in the pointer map. */
+const ROOT_PAGE = 1;
+const FREE_PAGE = 2;
+const TREE_PAGE = 5;
+
+/**
+ * Collects the ranges of a database file that are unused and not zero. One flipped bit must not make it report bytes
+ * that are in use, so both a page and the pointer map must say what the page is. The file must not change meanwhile.
+ */
+export class StaleBytes {
+  readonly filePages: number;
+  /** The pages read so far. */
+  reads = 0;
+  readonly #source: DatabaseReader;
+  /** Files of 0.1.0 have none. */
+  readonly #hasPointerMap: boolean;
+  readonly #maps = new Map<number, DataView>();
+  readonly #zeros: Buffer;
+  readonly #page: Uint8Array;
+  readonly #overflowPage: Uint8Array;
+  readonly #perhapsFree = new Set<number>();
+  readonly #ranges: ByteRange[] = [];
+
+  constructor(source: DatabaseReader) {
+    this.#source = source;
+    this.#zeros = Buffer.alloc(source.pageBytes);
+    this.#page = new Uint8Array(source.pageBytes);
+    this.#overflowPage = new Uint8Array(source.pageBytes);
+    const header = viewOf(source.readPage(0));
+    this.filePages = header.getUint32(28);
+    this.#hasPointerMap = header.getUint32(52) !== 0;
+  }
+
+  /** Overflow pages are visited with the page of their cell. REQUIRES: `page` > 0. */
+  visit(page: number): void {
+    const type = this.#hasPointerMap ? this.#mapEntry(page)?.type : undefined;
+    if (this.#hasPointerMap && type !== ROOT_PAGE && type !== TREE_PAGE && type !== FREE_PAGE)
+      return;
+    const bytes = this.#read(page, this.#page);
+    if (this.#zeros.equals(bytes)) return;
+    if (!this.#hasPointerMap || type === FREE_PAGE) this.#perhapsFree.add(page);
+    // Overflow pages and the trunks of the free list begin with a page number.
+    const isTree = this.#hasPointerMap
+      ? type !== FREE_PAGE
+      : viewOf(bytes).getUint32(0) > this.filePages;
+    const unused = isTree ? unusedInTreePage(bytes) : [];
+    if (unused.length === 0) return;
+    for (const range of unused) this.#add(page, bytes, range);
+    for (const chain of partialChainsOf(bytes)) this.#visitChain(page, chain);
+  }
+
+  /** The ranges of all visited pages, as offsets in the file. */
+  finish(): readonly ByteRange[] {
+    if (this.#perhapsFree.size === 0) return this.#ranges;
+    const readPage = (page: number): Uint8Array => this.#source.readPage(page);
+    for (const [page, start] of findFreePages(readPage, this.#perhapsFree)) {
+      this.#add(page, readPage(page), [start, this.#source.pageBytes]);
+    }
+    return this.#ranges;
+  }
+
+  #visitChain(cellPage: number, { firstPage, pages, end }: OverflowChain): void {
+    if (pages > this.filePages) return;
+    let previous = cellPage;
+    let page = firstPage;
+    for (let i = 0; i < pages; i++) {
+      if (page < 1 || page >= this.filePages) return;
+      if (this.#hasPointerMap && this.#mapEntry(page)?.parent !== previous) return;
+      previous = page;
+      page = viewOf(this.#read(page, this.#overflowPage)).getUint32(0) - 1;
+    }
+    if (page === -1) this.#add(previous, this.#overflowPage, [end, this.#source.pageBytes]);
+  }
+
+  /** Undefined for a page of the map itself. */
+  #mapEntry(page: number): { readonly type: number; readonly parent: number } | undefined {
+    const mapPage = pointerMapPageOf(page, this.#source.pageBytes);
+    if (page <= mapPage) return undefined;
+    const map = this.#maps.get(mapPage) ?? viewOf(this.#read(mapPage));
+    this.#maps.set(mapPage, map);
+    const at = 5 * (page - mapPage - 1);
+    return { type: map.getUint8(at), parent: map.getUint32(at + 1) - 1 };
+  }
+
+  #read(page: number, into?: Uint8Array): Uint8Array {
+    this.reads++;
+    return this.#source.readPage(page, into?.fill(0));
+  }
+
+  #add(page: number, bytes: Uint8Array, [start, end]: ByteRange): void {
+    if (this.#zeros.compare(bytes, start, end, start, end) === 0) return;
+    const at = page * bytes.length;
+    this.#ranges.push([at + start, at + end]);
+  }
+}
