@@ -58,7 +58,8 @@ export function groupOf(attempt: Attempt, operation: Operation, isCoalesced: boo
   const company = isCoalesced
     ? `coalesced ${mayBatchUnasked(link) ? "" : numberOf(link.world)}`
     : `${operation.isGet} ${Math.clz32(attempt.givenMs)}`;
-  return `${ids} ${company} ${operation.target} ${textOf(link.headers)}`;
+  const cluster = link.cluster?.expected() ?? "";
+  return `${ids} ${company} ${cluster} ${operation.target} ${textOf(link.headers)}`;
 }
 
 function numberOf(client: object): number {

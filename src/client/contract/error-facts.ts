@@ -40,6 +40,7 @@ type CodeWithoutFacts =
   | "not_formed"
   | "not_found"
   | "not_ready"
+  | "other_cluster"
   | "overloaded"
   | "plan_outdated"
   | "partition_key_fixed"

@@ -69,12 +69,13 @@ export class Router {
 
   /** Tells the owner by which layout it was chosen, and hears of a newer one. */
   #linkWithLayout({ via, layout }: Routes, namespace: string): Link {
-    const { world, headers, scope, hasGivenFetch, batching, onHeaders } = this.#link;
+    const { world, headers, scope, hasGivenFetch, batching, cluster, onHeaders } = this.#link;
     return {
       world,
       headers: { ...headers, [LAYOUT]: String(layout) },
       scope,
       hasGivenFetch,
+      cluster,
       batching,
       onHeaders: (received) => {
         onHeaders(received);

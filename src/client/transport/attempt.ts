@@ -179,7 +179,11 @@ export class Attempt implements Receiver {
     const hasBody = status === 200 && !stream && (this.plan.request.method as string) !== "HEAD";
     const cut = hasBody && sizeErrorOf(headers, body.length);
     if (cut) this.onError(cut);
-    else this.end(response);
+    else {
+      const refusal = this.plan.link.cluster?.refusalFor(response);
+      this.end(refusal ?? response);
+      if (refusal && stream) this.abortRequest?.();
+    }
   }
 
   onError(cause: unknown, isUnsent = false): void {

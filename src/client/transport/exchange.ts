@@ -2,7 +2,7 @@
 
 import { GyreConnectionError, GyreHeaderError } from "../contract/errors.ts";
 import type { HttpRequest, HttpResponse } from "../contract/http.ts";
-import { ECHO, TIMEOUT } from "../contract/wire.ts";
+import { CLUSTER, ECHO, TIMEOUT } from "../contract/wire.ts";
 import { withheldResponseOf } from "../undici/withheld.ts";
 import { Attempt, type Outcome } from "./attempt.ts";
 import { cacheOptions } from "./caching.ts";
@@ -49,6 +49,7 @@ export function transmit(attempt: Attempt, waitMs: number): void {
     if (!IS_BROWSER) {
       headers[ECHO] ??= echoFor(request);
       attempt.echo = headers[ECHO];
+      if (link.cluster) headers[CLUSTER] = link.cluster.expected();
     }
     const abort = link.hasGivenFetch
       ? undefined

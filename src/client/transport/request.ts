@@ -83,6 +83,14 @@ export function canResend({ body }: Outgoing): boolean {
   return !(body instanceof Upload) || body.canReplay;
 }
 
+/** Keeps a client to one cluster. */
+export interface ClusterGuard {
+  /** The value of the request header Gyre-Cluster. */
+  expected(): string;
+  /** Sees each response. Returns a 503 to use in its place, if it is from another cluster. */
+  refusalFor(response: HttpResponse): HttpResponse | undefined;
+}
+
 /** What all requests of one client have in common. */
 export interface Link {
   /** Each client has an object of its own. */
@@ -92,6 +100,7 @@ export interface Link {
   /** The application has passed `world.fetch`, which must then see each request in the context of its own call. */
   readonly hasGivenFetch: boolean;
   readonly batching?: Batching | undefined;
+  readonly cluster?: ClusterGuard | undefined;
   /** Sees the headers of each response. */
   readonly onHeaders: (headers: Headers) => void;
 }

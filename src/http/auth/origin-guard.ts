@@ -9,7 +9,7 @@ const EXPOSED_HEADERS =
   "Accept-Ranges, Age, Content-Length, Content-Range, Date, ETag, Gyre-Cluster, Gyre-Context, Gyre-Echo, Gyre-Ended-Grants, Gyre-Layout, Gyre-Majority, Gyre-Rate-Limit, Gyre-Revision, Gyre-Session, Gyre-Siblings, Gyre-Size, Gyre-Deleted-Siblings, Gyre-Acks, Gyre-Metadata, Gyre-Expires, Gyre-Default-Consistency, Gyre-Default-TTL, Gyre-Durability, Gyre-Timeout, Gyre-Tokens, Last-Modified, Retry-After, Server-Timing, WWW-Authenticate, X-Request-Id";
 const ALLOWED_METHODS = "GET, HEAD, PUT, DELETE, POST";
 const ALLOWED_HEADERS =
-  "Accept, Authorization, Content-Type, Gyre-Context, Gyre-Echo, Gyre-Issued, Gyre-Layout, Gyre-Metadata, Gyre-Sequence, Gyre-Session, Gyre-Timeout, Gyre-Write-Id, Idempotency-Key, If-Match, If-Modified-Since, If-None-Match, If-Range, If-Unmodified-Since, Last-Event-ID, Range";
+  "Accept, Authorization, Content-Type, Gyre-Cluster, Gyre-Context, Gyre-Echo, Gyre-Issued, Gyre-Layout, Gyre-Metadata, Gyre-Sequence, Gyre-Session, Gyre-Timeout, Gyre-Write-Id, Idempotency-Key, If-Match, If-Modified-Since, If-None-Match, If-Range, If-Unmodified-Since, Last-Event-ID, Range";
 const PREFLIGHT_MAX_AGE_SECONDS = "600";
 
 /** An IP address, which DNS cannot redirect. */

@@ -49,6 +49,7 @@ export const PROBLEM_CODES = {
   },
   not_formed: { status: 503, title: "The cluster does not take data yet" },
   not_ready: { status: 503, title: "The node is not ready" },
+  other_cluster: { status: 503, title: "The node belongs to another cluster" },
   unavailable: { status: 503, title: "The cluster could not decide this in time" },
   overloaded: { status: 503, title: "The node has more work than it can finish" },
   disk_full: { status: 507, title: "The disk is full and nothing was stored" },
