@@ -1,6 +1,6 @@
 /**
- * What the members run on, for the operator. That stays the same for a process, so each peer asks once, and gossip
- * carries only the bit that says there is something to ask for. No routing or layout decision depends on it.
+ * What the members run on. That stays the same for a process, so each peer asks once, and gossip carries only the bit
+ * that says there is something to ask for. Writes use it to wait for a second host. No layout decision depends on it.
  */
 import type { NodeId } from "../../core/base/ids.ts";
 import { controlMessage } from "../peers/wire/control-message.ts";

@@ -309,6 +309,17 @@ export class WriteTally {
     return this.#sets.some((set) => set.hasAcked(node));
   }
 
+  /** Owners and fallbacks, each once. */
+  ackedNodes(): NodeId[] {
+    const nodes: NodeId[] = [];
+    for (const set of this.#sets) {
+      for (const { node, state } of set.responders) {
+        if (state === "acked" && !nodes.includes(node)) nodes.push(node);
+      }
+    }
+    return nodes;
+  }
+
   /** Each node counts once, even if it is in several sets. A fallback is included if it counts in any of them. */
   counts(): AckCounts {
     const [first] = this.#sets;

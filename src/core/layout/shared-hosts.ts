@@ -1,6 +1,6 @@
 /**
- * Finds hosts that the layout takes for several machines. Two of them can complete a write quorum, as owners or as a
- * fallback, so the loss of such a host can lose an acknowledged write wherever the owners are placed.
+ * Finds hosts that the layout takes for several machines. Such a host can hold the majority of an atomic key, or all
+ * owners of a plain one.
  */
 import { counted } from "../base/counted.ts";
 
@@ -43,6 +43,6 @@ export function sharedHostText({ region, host, nodes, machines }: SharedHost<OnH
   const names = new Set(nodes.map(({ id, machine }) => machine ?? id.slice(0, 8)));
   return (
     `Host ${host} in region ${region} runs nodes that count as ${counted(machines, "machine")} (${[...names].sort().join(", ")}): ` +
-    "its loss may stop requests, and lose acknowledged writes"
+    "its loss may stop requests, and lose acknowledged writes of atomic keys, and of keys with no owner elsewhere"
   );
 }

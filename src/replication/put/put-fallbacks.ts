@@ -42,11 +42,12 @@ export class PutFallbacks {
    * A put that is won does not go on through the members of a machine on which a fallback has failed. That machine has
    * probably failed as a whole, and until this is detected, each put would be sent to every one of its members.
    */
-  next(owner: NodeId, isWon: boolean): NodeId | null {
+  next(owner: NodeId, isWon: boolean, isWanted?: (node: NodeId) => boolean): NodeId | null {
     const { layout } = this.#route;
     const isGivenUp = (node: NodeId): boolean =>
       this.withFallback.has(node) || this.#givenUp.has(node);
     return this.#fallbacks.next(owner, (node) => {
+      if (isWanted?.(node) === false) return false;
       const machine = layout.machineOf(node);
       if (isWon && this.#failing.has(machine)) return false;
       if (this.#ahead?.owner === owner && this.#ahead.nodes.includes(node)) return true;

@@ -13,6 +13,7 @@ import type { Needs } from "../replica/context.ts";
 import type { Waiting } from "../replica/deadlines.ts";
 import { type PutPlan, withTermsOf } from "../routing/plan.ts";
 import { FanOut, type FanOutDeps, type Sent } from "./fan-out.ts";
+import { lacksSecondHost } from "./put-hosts.ts";
 import type { Written } from "./spread.ts";
 import {
   addOwners,
@@ -243,9 +244,18 @@ class Group<Put extends WrittenPut, Outcome> implements Waiting {
       ack?.skipped.length === 0 &&
       delivery.owners.every((owner, at) => ack.generations[at] === this.#knownOf(owner));
     for (const member of delivery.members) {
-      if (isUsual) this.#count(member);
+      if (isUsual && !this.#endsOnOneHost(member)) this.#count(member);
       else this.#handOver(member);
     }
+  }
+
+  /** Whether the ack that has just arrived completes a quorum that must wait for a second host. */
+  #endsOnOneHost({ plan, acks, hasLeft }: Member<Put, Outcome>): boolean {
+    if (hasLeft || acks + 1 !== plan.needed) return false;
+    const acked = plan.route.owners.all.filter(
+      (node) => this.#deliveries[this.#indexOf(node)]?.ack,
+    );
+    return lacksSecondHost(this.#r, plan, acked);
   }
 
   #knownOf(node: NodeId): number {

@@ -3,6 +3,7 @@ import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import { mayBeFallback } from "../../core/layout/fallbacks.ts";
 import type { AckCounts } from "../../core/layout/quorum.ts";
+import { hostWaitEndMs } from "../../core/layout/second-host.ts";
 import { DiskFullError } from "../../env/disk.ts";
 import type { Needs, RecordSend } from "../replica/context.ts";
 import { LATE } from "../replica/deadlines.ts";
@@ -53,10 +54,13 @@ export async function spread(
   written: Row,
   first: PutPlan,
   planAgain: () => PutPlan | Failure,
-  { keptFor, deadlineMs, durable, sent }: Spreading,
+  { keptFor, deadlineMs: endMs, durable, sent }: Spreading,
 ): Promise<Spread> {
   let plan = withTermsOf(written.sibling, first);
   let fallbackFor = keptFor;
+  let deadlineMs = endMs;
+  /** Set once the put has had its quorum. Further rounds only seek a second host, and cannot make it fail. */
+  let won: Spread | null = null;
   const { length } = plan.route.owners.all;
   let acks: AckCounts = {
     primary: Number(fallbackFor === null),
@@ -71,6 +75,10 @@ export async function spread(
     acks = result.acks;
     if (result.outcome === "won") return { isWon: true, acks, needed };
     if (result.outcome === "lost") break;
+    if (result.hasQuorum && won === null) {
+      won = { isWon: true, acks, needed };
+      deadlineMs = hostWaitEndMs(r.env.clock.monotonicMs(), endMs);
+    }
     // Acknowledgements under the older layout do not count. The same record is sent again under the newer one.
     const again = planAgain();
     if ("status" in again) break;
@@ -86,7 +94,7 @@ export async function spread(
       throw error;
     }
   }
-  return { isWon: false, acks, needed: plan.needed };
+  return won ?? { isWon: false, acks, needed: plan.needed };
 }
 
 /**

@@ -43,6 +43,8 @@ export interface PutPlan {
   readonly sloppy: boolean;
   /** Fallbacks complete the quorum only once no responsive owner is left to do so. See FanOut. */
   readonly prefersOwners: boolean;
+  /** It is a `local-quorum`, which never waits for another region. */
+  readonly isRegional: boolean;
 }
 
 interface Asked {
@@ -85,7 +87,8 @@ export function putPlanOf(
     sloppy &&= !required.strict;
   }
   const prefersOwners = (request.session ?? null) !== null;
-  return { route, requirements, needed, sloppy, prefersOwners };
+  const isRegional = "level" in request.consistency && request.consistency.level === "local-quorum";
+  return { route, requirements, needed, sloppy, prefersOwners, isRegional };
 }
 
 /**

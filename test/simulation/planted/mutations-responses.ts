@@ -5,8 +5,8 @@ export const RESPONSE_MUTATIONS: readonly Mutation[] = [
   {
     name: "no put finds a fallback",
     file: "src/replication/put/fan-out.ts",
-    find: "if (timeoutMs <= 0 || !this.#mayAskFallbacks()) return;",
-    replace: "if (timeoutMs <= Number.POSITIVE_INFINITY) return;",
+    find: "if (timeoutMs <= 0 || !this.#mayAskFallbacks()) return false;",
+    replace: "if (timeoutMs <= Number.POSITIVE_INFINITY) return false;",
     seed: 2,
   },
   {

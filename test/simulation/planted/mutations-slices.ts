@@ -39,7 +39,7 @@ export const SLICE_MUTATIONS: readonly Mutation[] = [
     rule: "Only acks count",
     schedule: "shared-writes-lost",
     file: "src/replication/put/shared-writes.ts",
-    find: "if (isUsual) this.#count(member);",
+    find: "if (isUsual && !this.#endsOnOneHost(member)) this.#count(member);",
     replace: "if (isUsual || ack === null) this.#count(member);",
   },
   {

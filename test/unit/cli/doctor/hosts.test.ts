@@ -18,7 +18,7 @@ test("nodes on one host are named everywhere, and fail no script", async () => {
   );
   await cluster.pass(2_000);
   const names = [idOf(1), idOf(2)].sort().join(", ");
-  const risk = `Host w2 in region eu runs nodes that count as 2 machines (${names}): its loss may stop requests, and lose acknowledged writes`;
+  const risk = `Host w2 in region eu runs nodes that count as 2 machines (${names}): its loss may stop requests, and lose acknowledged writes of atomic keys, and of keys with no owner elsewhere`;
   expect(await succeed("status", "--check", "--wait")).toContain(`\n${risk}\n`);
   expect(await examine()).toEqual([`warning hosts: ${risk}`]);
   expect(await examine("--ignore", "hosts")).toEqual([]);
