@@ -23,7 +23,7 @@ export function clusterGuard(scope: Scope, urls: readonly string[]): ClusterGuar
   const state = (): Known => known(scope, key, () => ({ shown: {} }));
   return {
     expected: () => state().cluster ?? "any",
-    refusalFor({ endpoint, headers }: HttpResponse): HttpResponse | undefined {
+    refusalFor({ endpoint, headers, hidesHeaders }: HttpResponse): HttpResponse | undefined {
       const cluster = headers.get(CLUSTER);
       if (cluster === null) return undefined;
       const now = state();
@@ -38,7 +38,7 @@ export function clusterGuard(scope: Scope, urls: readonly string[]): ClusterGuar
         detail: `${endpoint} is in cluster ${cluster}, want ${now.cluster}. Endpoints: ${all}`,
       };
       const body = new TextEncoder().encode(JSON.stringify(problem));
-      return { status: 503, headers, body, endpoint };
+      return { status: 503, headers, body, endpoint, hidesHeaders };
     },
   };
 }
