@@ -120,6 +120,10 @@ export const CAMPAIGNS = {
     "test/campaigns/partition-keys.ts",
   ),
   upgrade: node("rolling upgrades from each release", "test/campaigns/upgrade/main.ts"),
+  "peer-tls": node(
+    "an upgrade encrypts a plaintext cluster, as a capture shows (needs root)",
+    "test/campaigns/peer-tls/main.ts",
+  ),
   backup: node("a cluster backup under load, and its restore", "test/campaigns/cluster-backup.ts"),
   s3: node("restore points in a real S3 server", "test/campaigns/s3-backup.ts"),
   import: node("an import from a real Redis server", "test/campaigns/redis-import.ts"),

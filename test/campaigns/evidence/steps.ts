@@ -390,6 +390,12 @@ function operationSteps(size: Size): Step[] {
     step("upgrade", "a rolling upgrade from the previous release, under load", 2.8, "", [
       "history",
     ]),
+    step("peer-tls", "an upgrade encrypts a plaintext cluster, as a capture shows", 5, "", [
+      "history",
+      "root",
+      "ip",
+      "tcpdump",
+    ]),
     step(
       "resize",
       "three nodes grow to six and shrink to three, under load",
