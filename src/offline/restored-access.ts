@@ -3,7 +3,8 @@ import { decode } from "@msgpack/msgpack";
 import { OPENNESS_META, OPENNESS_OPEN, TOKEN_META } from "../cluster/access/access-store.ts";
 import { decodeContent, decodeRow } from "../cluster/access/token-row.ts";
 import { DOCUMENT } from "../cluster/layout/layout-store.ts";
-import { equalBytes } from "../core/base/bytes.ts";
+import { base64Decode, equalBytes } from "../core/base/bytes.ts";
+import { orNull } from "../core/base/or-null.ts";
 import type { RestoredMeta } from "../storage/directory/restore.ts";
 
 export interface RestoredAccess {
@@ -26,6 +27,12 @@ export function accessIn(found: RestoredMeta, nowMs: number): RestoredAccess {
   const isOpen =
     isReleased(found) || (openness !== undefined && equalBytes(openness, OPENNESS_OPEN));
   return { isOpen, validTokens };
+}
+
+/** The names in the grants of a cluster backup's token, apart from those that have ended. None if it is malformed. */
+export function grantedNamespaces(base64Body: string): string[] {
+  const grants = orNull(() => decodeContent(base64Decode(base64Body)))?.grants ?? [];
+  return grants.flatMap(({ namespace, isVoid }) => (isVoid === true ? [] : (namespace ?? [])));
 }
 
 /** Backups of 0.1.0 come from open clusters. Record that, since the restored node cannot detect their version. */

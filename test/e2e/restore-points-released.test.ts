@@ -45,6 +45,18 @@ for (const [version, commit] of Object.entries(COMMITS)) {
   );
 
   if (WITH_POINTS.includes(commit))
+    withHistory(`a backup of ${version} with tokens enters an open cluster only with them`, () =>
+      withNode(
+        () => old,
+        (source) =>
+          withNode(
+            () => today,
+            (target) => restoreClosed(old, source, target),
+          ),
+      ),
+    );
+
+  if (WITH_POINTS.includes(commit))
     withHistory(`a repository of ${version} is verified, continued, pruned and restored`, () =>
       takeOverRepository(old, version === PREVIOUS_RELEASE),
     );
@@ -109,6 +121,31 @@ async function restoreSingle(
     await askWhenReady(`${target.node(0).url}/v1/namespaces/exact`),
   );
   expect(settings.transactions === true).toBe(transactions);
+}
+
+async function restoreClosed(
+  old: Program,
+  source: ServeCluster,
+  target: ServeCluster,
+): Promise<void> {
+  const write = (path: string, body: string) =>
+    askWhenReady(`${source.node(0).url}/v1/${path}`, { method: "PUT", body });
+  await write("namespaces/shop", "{}");
+  await write("kv/shop/key", "value");
+  const create = (...flags: string[]) =>
+    runnerIn(source)(old, "token", "create", ...flags, "--cluster-secret-file", source.secretFile);
+  const { token } = await create("--namespace", "shop");
+  writeFileSync(join(source.directory, "admin"), (await create("--allow", "admin")).token);
+  const backup = join(source.directory, "backup");
+  await runnerIn(source)(old, "backup", "--cluster", backup, "--token-file", "admin");
+
+  const restore = (...flags: string[]) => runnerIn(target)(today, "restore", backup, ...flags);
+  const read = async (headers: Record<string, string>) =>
+    (await askWhenReady(`${target.node(0).url}/v1/kv/shop/key`, { headers })).status;
+  await expect(restore()).rejects.toThrow("behind 2 access tokens");
+  expect(await read({})).toBe(404);
+  await restore("--with-tokens", "--cluster-secret-file", target.secretFile);
+  expect([await read({}), await read({ authorization: `Bearer ${token}` })]).toEqual([401, 200]);
 }
 
 /** Today's command works with a node of the previous release. An older node is upgraded first. */

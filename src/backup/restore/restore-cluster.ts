@@ -17,6 +17,7 @@ import { type Checked, checkRestored } from "./restore-check.ts";
 import { Closing, type ClosingFlags, putNamespace } from "./restore-closing.ts";
 import { type RestoredGrants, restoreGrants, willReinstate } from "./restore-grants.ts";
 import { openRestoreJournal, type RestoreJournal } from "./restore-journal.ts";
+import { originSetting, type Withheld, withheldOf } from "./restore-origins.ts";
 import { type Planned, planRestore } from "./restore-plan.ts";
 import { loadRecords } from "./restore-records.ts";
 import {
@@ -67,19 +68,34 @@ export async function restoreCluster(
   });
 }
 
+export interface RestoredTokens {
+  /** The backup's tokens as the cluster now has them. */
+  readonly tokens: readonly ListedToken[];
+  readonly withheld: Withheld;
+}
+
 /**
  * `--only-tokens`: leaves keys and namespaces alone, so the cluster may be in use. Nodes merge tokens, and a revocation
- * on either side wins. Returns the backup's tokens as the cluster now has them.
+ * on either side wins.
+ *
+ * @param namesIn the namespaces that a token's body grants.
  */
 export async function restoreOnlyTokens(
   platform: Platform,
   open: (isStopped: () => boolean) => Promise<Backup>,
-  flags: SessionFlags,
-): Promise<readonly ListedToken[]> {
-  return await withBackup(platform, open, flags, async (session, { tokens }) => {
+  flags: SessionFlags & { readonly "grants-by-name"?: boolean | undefined },
+  namesIn: (body: string) => readonly string[],
+): Promise<RestoredTokens> {
+  return await withBackup(platform, open, flags, async (session, { manifest, tokens }) => {
     // For the catalog, the node fetches its peers' tokens, and so any revocation that it has missed.
-    await session.catalog();
-    return await loadTokens(session, tokens);
+    const target = await session.catalog();
+    const known = new Set((await listTokens(session)).map(({ id }) => id));
+    const doubted =
+      flags["grants-by-name"] === true ? [] : tokens.filter(({ id }) => !known.has(id));
+    const withheld = withheldOf(manifest, target, doubted, namesIn);
+    const left = new Set(withheld.tokens);
+    const loaded = tokens.filter(({ id }) => !left.has(id));
+    return { tokens: await loadTokens(session, loaded), withheld };
   });
 }
 
@@ -229,7 +245,7 @@ function enablingTransactions(planned: readonly Planned[], target: Catalog): Pla
 }
 
 async function createNamespaces(work: Work): Promise<void> {
-  const { session, target, planned, journal, closing } = work;
+  const { session, backup, target, planned, journal, closing } = work;
   const ids: Record<string, number> = {};
   for (const one of planned) {
     const { name, source, policy, partitionKey, transactions } = one;
@@ -240,8 +256,9 @@ async function createNamespaces(work: Work): Promise<void> {
     }
     const { name: _name, id: _id, placement: _placement, ...settings } = source.namespace;
     const postponed = Object.keys(lastSettingsOf(one)).map((each) => [each, LAST_SETTINGS[each]]);
+    const origin = originSetting(backup.manifest, target, source.namespace.id);
     // With all settings at first, so that a cluster that does not accept one refuses now.
-    const body = { ...settings, policy, partitionKey, transactions };
+    const body = { ...settings, policy, partitionKey, transactions, ...origin };
     const created = await closing.put(name, body);
     // An application may have created it, and written to it, while the backup was being verified.
     if (existing === undefined) await closing.confirmEmpty([one]);

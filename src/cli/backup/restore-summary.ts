@@ -3,10 +3,11 @@
 import { totalsOf } from "../../backup/cluster/backup-files.ts";
 import { type Backup, describeGaps } from "../../backup/cluster/verify-backup.ts";
 import type { Checked } from "../../backup/restore/restore-check.ts";
-import type { Restored } from "../../backup/restore/restore-cluster.ts";
+import type { Restored, RestoredTokens } from "../../backup/restore/restore-cluster.ts";
 import { describeGrants } from "../../backup/restore/restore-grants.ts";
+import { describeWithheld } from "../../backup/restore/restore-origins.ts";
 import { machinesText, type Planned } from "../../backup/restore/restore-plan.ts";
-import { describeTokens, type ListedToken } from "../../backup/restore/restore-tokens.ts";
+import { describeTokens } from "../../backup/restore/restore-tokens.ts";
 import { counted } from "../../core/base/counted.ts";
 import { isSameRule, ruleText } from "../../core/layout/namespace-partition-key.ts";
 import type { Platform } from "../../program/platform/platform.ts";
@@ -74,14 +75,17 @@ export async function summarize(
 export async function summarizeTokens(
   platform: Platform,
   flags: { readonly json?: boolean | undefined },
-  tokens: readonly ListedToken[],
+  { tokens, withheld }: RestoredTokens,
 ): Promise<void> {
-  if (flags.json === true) return await printJson(platform, { tokens });
-  await platform.stdout.write(
-    tokens.length === 0
-      ? "The backup has no access tokens. Nothing was changed.\n"
-      : `Restored ${counted(tokens.length, "access token")}\n${describeTokens(tokens, platform.clock.wallMs())}`,
-  );
+  const isWhole = withheld.tokens.length === 0;
+  if (flags.json === true) await printJson(platform, { tokens, ...(!isWhole && { withheld }) });
+  else if (tokens.length > 0) {
+    await platform.stdout.write(
+      `Restored ${counted(tokens.length, "access token")}\n${describeTokens(tokens, platform.clock.wallMs())}`,
+    );
+  } else if (isWhole)
+    await platform.stdout.write("The backup has no access tokens. Nothing was changed.\n");
+  await platform.stderr.write(describeWithheld(withheld));
 }
 
 function describeConversion({ name, partitionKey, source }: Planned): string {

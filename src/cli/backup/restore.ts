@@ -8,6 +8,7 @@ import { counted } from "../../core/base/counted.ts";
 import { shellWord } from "../../core/text/shell-word.ts";
 import { type Restored, type RestoredAccess, restoreData } from "../../offline/data-tools.ts";
 import { readMachineBackup, restoreMachine } from "../../offline/machine-tools.ts";
+import { grantedNamespaces } from "../../offline/restored-access.ts";
 import { CliError, EXIT, type ExitCode, usageError } from "../../program/platform/errors.ts";
 import { checkDestination, checkPath } from "../../program/platform/paths.ts";
 import type { Platform } from "../../program/platform/platform.ts";
@@ -61,6 +62,9 @@ const CLUSTER_ARGS = {
   ),
   "only-tokens": booleanFlag(
     "Restore only the access tokens, also into a cluster with keys. Those that it has revoked stay revoked",
+  ),
+  "grants-by-name": booleanFlag(
+    "With --only-tokens: also restore tokens for namespaces that this cluster did not restore from the backup's",
   ),
   "insecure-allow-anonymous": booleanFlag(
     "Restore keys that were behind access tokens into a cluster that serves requests without one",
@@ -136,9 +140,11 @@ export function restoreCommand(platform: Platform): Command {
             : openBackup(platform, args.backup);
         if (args["only-tokens"] === true) {
           refuseFlags(args, KEY_FLAGS, "does not go with --only-tokens, which restores no keys");
-          await summarizeTokens(platform, args, await restoreOnlyTokens(platform, open, args));
-          return EXIT.done;
+          const restored = await restoreOnlyTokens(platform, open, args, grantedNamespaces);
+          await summarizeTokens(platform, args, restored);
+          return restored.withheld.tokens.length === 0 ? EXIT.done : EXIT.failed;
         }
+        refuseFlags(args, ["grants-by-name"], "needs --only-tokens");
         const { backup, restored } = await restoreCluster(platform, open, args);
         await summarize(platform, backup, args, restored);
         return restored.checked.notRestored.size === 0 ? EXIT.done : EXIT.failed;

@@ -2,6 +2,7 @@
  * Encodes layout documents (docs/internals/protocol/membership-messages.md) as one msgpack array, with sorted members
  * and owners as member indexes. Parent hashes and Paxos rely on equal documents having equal bytes on every runtime.
  */
+
 import { decode, encode } from "@msgpack/msgpack";
 import { bytesToHex, equalBytes } from "../../core/base/bytes.ts";
 import { counted } from "../../core/base/counted.ts";
@@ -41,6 +42,7 @@ import { WEIGHT_MAX, WEIGHT_MIN } from "../../core/layout/layout-checks.ts";
 import { usesMachines } from "../../core/layout/machines.ts";
 import { hasKinds, type NamespaceKind } from "../../core/layout/namespace-kind.ts";
 import { hasUsedPartitionKeys } from "../../core/layout/namespace-partition-key.ts";
+import { ORIGIN_CHARACTERS_MAX } from "../../core/layout/namespace-restore.ts";
 import { hasTransactions } from "../../core/layout/namespace-transactions.ts";
 import type { Crypto } from "../../env/crypto.ts";
 import { KNOWN_MEMBERS_MAX, LAYOUT_BYTES_MAX } from "../members/cluster-limits.ts";
@@ -310,20 +312,28 @@ function readDocument(fields: WireFields): LayoutDocument {
   };
 }
 
-/** Only a namespace that a restore has ever closed ends with a list: its `restores`, and `restoring` if it is set. */
+/** Only a restored namespace ends with a list: its `restores`, then `restoring` and `origin` as far as they are set. */
 function encodeNamespace(entry: NamespaceEntry): WireFields {
-  const { id, name, policy, restoring, restores = 0 } = entry;
+  const { id, name, policy, restoring, restores = 0, origin } = entry;
   const fields = [id, name, policy, ...encodeKind(entry)];
+  if (origin !== undefined) return [...fields, [restores, restoring ?? null, origin]];
   if (restoring !== undefined) return [...fields, [restores, restoring]];
   return restores === 0 ? fields : [...fields, [restores]];
 }
 
-function readRestores(item: WireValue | undefined): Pick<NamespaceEntry, "restoring" | "restores"> {
-  const fields = asFields(item, "namespace.restores", 2);
+function readRestores(
+  item: WireValue | undefined,
+): Pick<NamespaceEntry, "restoring" | "restores" | "origin"> {
+  const fields = asFields(item, "namespace.restores", 3);
   const restores = readInt(fields, 0, "namespace.restores", 0, U32_MAX);
   return {
     ...(restores > 0 && { restores }),
-    ...(fields.length > 1 && { restoring: readString(fields, 1, "namespace.restoring", 32) }),
+    ...((fields[1] ?? null) !== null && {
+      restoring: readString(fields, 1, "namespace.restoring", 32),
+    }),
+    ...(fields.length > 2 && {
+      origin: readString(fields, 2, "namespace.origin", ORIGIN_CHARACTERS_MAX),
+    }),
   };
 }
 

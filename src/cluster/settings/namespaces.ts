@@ -12,7 +12,7 @@ import { deletionsNamed, withHeir, withoutUnusedDeletions } from "../../core/lay
 import type { LayoutDocument, NamespaceEntry } from "../../core/layout/layout.ts";
 import { withNamespaceInSteps, withoutNamespace } from "../../core/layout/layout-rules.ts";
 import { checkKind, type NamespaceKind } from "../../core/layout/namespace-kind.ts";
-import { closedText, withRestoring } from "../../core/layout/namespace-restore.ts";
+import { closedText, withOrigin, withRestoring } from "../../core/layout/namespace-restore.ts";
 import { withTransactions } from "../../core/layout/namespace-transactions.ts";
 import { inTurns } from "../../env/worker.ts";
 import { askVoters, unavailable } from "../layout/ask-voters.ts";
@@ -140,6 +140,13 @@ export class Namespaces {
     return status === "not-found" ? "The voter has another layout than this node: retry" : reason;
   }
 
+  /** See Membership.setOrigin. */
+  async setOrigin({ name, id }: NamespaceEntry, origin: string): Promise<string | null> {
+    const { status, reason } = await this.#propose({ act: "set-origin", name, id, origin });
+    if (status === "done" || status === "exists") return null;
+    return status === "not-found" ? "The voter has another layout than this node: retry" : reason;
+  }
+
   /** See Membership.setRestoring. */
   async setRestoring(
     { name, id }: NamespaceEntry,
@@ -240,7 +247,8 @@ function* apply(
   grants: NamespacesParts["grants"],
 ): Steps<Outcome | { readonly document: LayoutDocument }> {
   const { document, hash } = current;
-  if ("restore" in proposal && !hasClusterVersion({ layout: () => current.active }, 9)) {
+  const isOfRestore = "restore" in proposal || "origin" in proposal;
+  if (isOfRestore && !hasClusterVersion({ layout: () => current.active }, 9)) {
     return { status: "members-too-old", reason: "Closing a namespace needs cluster version 9" };
   }
   if (proposal.act !== "create") {
@@ -248,6 +256,7 @@ function* apply(
     if (entry === undefined) return { status: "not-found", reason: "" };
     if (proposal.act === "enable-transactions") return applyTransactions(entry, current);
     if (proposal.act === "reinstate") return applyHeir(proposal.deletedId, entry, current);
+    if (proposal.act === "set-origin") return applyOrigin(entry, proposal.origin, current);
     if ("restore" in proposal) return applyRestoring(entry, proposal, current);
   }
   const step =
@@ -288,6 +297,15 @@ function applyHeir(
   if (deletion === undefined) return { status: "not-found", reason: "" };
   if (deletion.heir === heir.id) return { status: "exists", reason: "" };
   return { document: withHeir(document, deletedId, heir.id, hash) };
+}
+
+function applyOrigin(
+  entry: NamespaceEntry,
+  origin: string,
+  { document, hash }: AdoptedLayout,
+): Outcome | { readonly document: LayoutDocument } {
+  if (entry.origin === origin) return { status: "exists", reason: "" };
+  return { document: withOrigin(document, entry.id, origin, hash) };
 }
 
 function applyTransactions(

@@ -2,7 +2,7 @@
 import { PARTITION_KEY_DEPTH_MAX, type PartitionKeyRule } from "../../core/base/partition-key.ts";
 import type { PlacementPolicy } from "../../core/layout/layout.ts";
 import type { NamespaceKind } from "../../core/layout/namespace-kind.ts";
-import { RESTORE_ID } from "../../core/layout/namespace-restore.ts";
+import { ORIGIN_CHARACTERS_MAX, RESTORE_ID } from "../../core/layout/namespace-restore.ts";
 import { decodePolicy, encodeKind, encodePolicy, readKind } from "../layout/layout-codec.ts";
 import type { WireFields, WireValue } from "../peers/wire/peer-channel.ts";
 import { asFields, badField, readInt, readString } from "../peers/wire/wire-read.ts";
@@ -25,6 +25,12 @@ export type Proposal =
       readonly id: number;
       readonly restore: string;
     }
+  | {
+      readonly act: "set-origin";
+      readonly name: string;
+      readonly id: number;
+      readonly origin: string;
+    }
   | { readonly act: "delete" | "enable-transactions"; readonly name: string; readonly id: number }
   | {
       readonly act: "reinstate";
@@ -45,12 +51,15 @@ const REINSTATE = 5;
 const CREATE_CLOSED = 6;
 const CLOSE = 7;
 const OPEN = 8;
+const SET_ORIGIN = 9;
 const BY_NAME = 0;
 const BY_CONTENT = 1;
 
 export function encodeProposal(proposal: Proposal): WireFields {
   if (proposal.act === "reinstate")
     return [REINSTATE, proposal.name, proposal.id, proposal.deletedId];
+  if (proposal.act === "set-origin")
+    return [SET_ORIGIN, proposal.name, proposal.id, proposal.origin];
   if (proposal.act !== "create" && "restore" in proposal) {
     return [proposal.act === "close" ? CLOSE : OPEN, proposal.name, proposal.id, proposal.restore];
   }
@@ -70,13 +79,18 @@ export function encodeProposal(proposal: Proposal): WireFields {
 
 /** @throws BadMessageError */
 export function decodeProposal(fields: WireFields): Proposal {
-  const act = readInt(fields, 0, "propose.act", CREATE, OPEN);
+  const act = readInt(fields, 0, "propose.act", CREATE, SET_ORIGIN);
   if (act === CREATE_CLOSED) {
     const creation = fields[2] === CREATE_CLOSED ? null : decodeProposal(fields.slice(2));
     if (creation?.act !== "create") throw badField("propose.act", "a creation");
     return { ...creation, restore: readRestore(fields, 1) };
   }
   const name = readString(fields, 1, "propose.name", NAME_CHARACTERS_MAX);
+  if (act === SET_ORIGIN) {
+    const id = readInt(fields, 2, "propose.id", 1, 0xffff_ffff);
+    const origin = readString(fields, 3, "propose.origin", ORIGIN_CHARACTERS_MAX);
+    return { act: "set-origin", name, id, origin };
+  }
   if (act === CLOSE || act === OPEN) {
     const id = readInt(fields, 2, "propose.id", 1, 0xffff_ffff);
     return { act: act === CLOSE ? "close" : "open", name, id, restore: readRestore(fields, 3) };

@@ -73,7 +73,8 @@ function hasSameMembers(current: LayoutDocument, next: LayoutDocument): boolean 
 }
 
 function isSameNamespace(a: NamespaceEntry, b: NamespaceEntry): boolean {
-  const hasSameRestores = a.restoring === b.restoring && a.restores === b.restores;
+  const hasSameRestores =
+    a.restoring === b.restoring && a.restores === b.restores && a.origin === b.origin;
   return hasSameFixedFields(a, b) && a.transactions === b.transactions && hasSameRestores;
 }
 

@@ -52,6 +52,8 @@ export interface NamespaceEntry {
   readonly restoring?: string;
   /** How often it has been opened again, by which a backup notices a restore between two reads. Absent for 0. */
   readonly restores?: number;
+  /** Which namespace of another cluster was restored into it (namespace-restore.ts). */
+  readonly origin?: string;
 }
 
 /** A deleted namespace. Its grants have ended, unless it has an heir (deletions.ts). */

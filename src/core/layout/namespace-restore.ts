@@ -7,6 +7,14 @@ import type { LayoutDocument, NamespaceEntry } from "./layout.ts";
 /** The id of a restore. It is the same in every run of one that is resumed. */
 export const RESTORE_ID = /^[0-9a-f]{32}$/;
 
+/** Names a namespace of another cluster. Unlike its name, that never passes to another tenant. */
+export const ORIGIN = /^[0-9a-f]{32}\.[0-9]{1,10}$/;
+export const ORIGIN_CHARACTERS_MAX = 43;
+
+export function originOf(cluster: string, namespaceId: number): string {
+  return `${cluster}.${namespaceId}`;
+}
+
 /** Why a namespace refuses a request, for its user. */
 export function closedText(name: string): string {
   return `The namespace "${name}" is being restored, and is closed until the restore has passed its check`;
@@ -33,4 +41,19 @@ export function withRestoring(
     parent: parentHash,
     namespaces: current.namespaces.map((entry) => (entry.id === id ? changed(entry) : entry)),
   };
+}
+
+/**
+ * Records where the keys of the namespace with this id come from.
+ *
+ * @param parentHash hex SHA-256 of the encoded `current`.
+ */
+export function withOrigin(
+  current: LayoutDocument,
+  id: number,
+  origin: string,
+  parentHash: string,
+): LayoutDocument {
+  const namespaces = current.namespaces.map((one) => (one.id === id ? { ...one, origin } : one));
+  return { ...current, version: current.version + 1, parent: parentHash, namespaces };
 }

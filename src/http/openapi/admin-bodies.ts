@@ -87,6 +87,11 @@ export function namespaceBody() {
     restoring: flag().describe(
       "Used by gyre restore, with Gyre-Restore. True closes the namespace to clients, and false opens it again.",
     ),
+    origin: z
+      .string()
+      .describe(
+        "Used by gyre restore: `CLUSTER.ID` of the namespace whose keys it loads from another cluster's backup.",
+      ),
     conflict: oneOf(CONFLICT_POLICIES),
     consistency: oneOf(CONSISTENCY_LEVELS),
     defaultTtlSeconds: seconds.min(0).max(TTL_SECONDS_MAX),

@@ -8,7 +8,7 @@ import { DELETIONS_MAX } from "../../core/base/limits.ts";
 import type { PartitionKeyRule } from "../../core/base/partition-key.ts";
 import type { NamespaceEntry, PlacementPolicy } from "../../core/layout/layout.ts";
 import type { NamespaceKind } from "../../core/layout/namespace-kind.ts";
-import { RESTORE_ID } from "../../core/layout/namespace-restore.ts";
+import { ORIGIN, RESTORE_ID } from "../../core/layout/namespace-restore.ts";
 import { namespaceNotFound, namespaceRestoring } from "../../service/refusal.ts";
 import type { NamespaceView } from "../../service/targets.ts";
 import type { HttpDeps } from "../message/deps.ts";
@@ -92,6 +92,24 @@ export async function setRestoring(
     case "unavailable":
       throw unavailable(`The namespace may be open or closed: ${outcome.reason}`, UNDECIDED);
   }
+}
+
+export async function setOrigin(
+  deps: HttpDeps,
+  entry: NamespaceEntry,
+  origin: string,
+): Promise<void> {
+  const obstacle = await deps.membership.setOrigin(entry, origin);
+  if (obstacle !== null)
+    throw unavailable(`The origin may or may not be recorded: ${obstacle}`, UNDECIDED);
+}
+
+/** Call before anything is changed. */
+export function checkOrigin({ membership }: HttpDeps, origin: string): void {
+  if (!ORIGIN.test(origin))
+    throw badRequest("origin must be a cluster's id, a dot and a namespace's id");
+  const tooOld = whyMembersTooOld(membership, 9, "Recording an origin");
+  if (tooOld !== null) throw new HttpProblem("members_too_old", tooOld);
 }
 
 /** What the field `restoring` of a body asks for; null without it. */

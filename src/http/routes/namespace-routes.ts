@@ -39,11 +39,13 @@ import { readAdminBody } from "./admin-body.ts";
 import type { AdminSteps } from "./administer.ts";
 import { deletionHeaders } from "./ended-grants.ts";
 import {
+  checkOrigin,
   createNamespace,
   deleteNamespace,
   enableTransactions,
   type PolicyChoice,
   restoreChangeOf,
+  setOrigin,
   setRestoring,
   storeSettings,
 } from "./namespace-changes.ts";
@@ -175,6 +177,7 @@ async function put(
     partitionKey: rule,
     transactions,
     restoring,
+    origin,
     ...patch
   } = body;
   const policy = typeof given === "string" ? { name: given } : given;
@@ -183,6 +186,7 @@ async function put(
   const document = documentOf(deps);
   const existing = document.namespaces.find((entry) => entry.name === name);
   const restore = restoreChangeOf(deps, permit, restoring);
+  if (origin !== undefined) checkOrigin(deps, origin);
   if (existing === undefined && restoring === false) throw namespaceNotFound(name);
   const present = existing === undefined ? {} : deps.settings.get(existing.id);
   if (existing === undefined) steps.note.action = "namespace.create";
@@ -206,6 +210,7 @@ async function put(
     await setRestoring(deps, view.entry, restore);
     view = await steps.findNamespace(name);
   }
+  if (origin !== undefined) await setOrigin(deps, view.entry, origin);
   if (transactions === true && view.entry.transactions !== true) {
     await enableTransactions(deps, view.entry);
     view = await steps.findNamespace(name);

@@ -180,3 +180,66 @@ test.each([false, true])(
     expect(listed.includes("(ended: namespace was deleted)")).toBe(!holdsClusterVersion);
   },
 );
+
+/** On Tuesday `shop` has another tenant than on Monday, and `blog` has the same. */
+async function backUpTwoTenants() {
+  const { run, fill, token, files } = await start();
+  await fill();
+  await run("namespace create blog");
+  await run("put -n blog key value");
+  await run("backup --cluster monday");
+  await run("namespace delete shop --yes");
+  await fill();
+  const [shop, blog] = [await token(), await token("blog,default")];
+  await run("backup --cluster tuesday");
+  return { shop, blog, target: await start(["eu"], {}, files) };
+}
+
+test.each(["", " --serve-meanwhile"])(
+  "newer tokens open older keys only of the namespace that they were for (restore%s)",
+  async (flags) => {
+    const { shop, blog, target } = await backUpTwoTenants();
+    const { run, statuses } = target;
+    await run(`restore monday${flags}`);
+    expect((await run("restore tuesday --only-tokens", 1)).errText()).toContain(
+      "NOT RESTORED: 1 access token for shop: ",
+    );
+    expect(await statuses([shop])).toEqual([401]);
+    expect(await statuses([blog], "/v1/kv/blog/key")).toEqual([200]);
+    await run("restore tuesday --grants-by-name", 2);
+    await run("restore tuesday --only-tokens --grants-by-name");
+    expect(await statuses([shop])).toEqual([200]);
+    await run("restore tuesday --only-tokens");
+  },
+);
+
+test("a token waits for its namespace, and opens none that the new cluster has created itself", async () => {
+  const { shop, target } = await backUpTwoTenants();
+  const { run, fill, statuses } = target;
+  const withheld = async () =>
+    JSON.parse((await run("restore tuesday --only-tokens --json", 1)).outText()).withheld;
+  await fill();
+  expect((await withheld()).namespaces).toEqual(["shop", "blog"]);
+  await run("namespace delete shop --yes");
+  await run("restore tuesday -n shop");
+  expect((await withheld()).namespaces).toEqual(["blog"]);
+  expect(await statuses([shop])).toEqual([200]);
+});
+
+test("abandoning a restore with its keys says that grants have ended", async () => {
+  const { cluster, admin, run, token, fill, statuses } = await start();
+  await fill();
+  const tenant = await token();
+  const headers = { authorization: `Bearer ${admin}`, "gyre-restore": "a".repeat(32) };
+  await cluster.fetch("/v1/namespaces/shop", {
+    method: "PUT",
+    headers,
+    body: '{"restoring":true}',
+  });
+  expect((await run("namespace abandon-restore shop --delete-keys")).errText()).toContain(
+    "ended 1 grant of access tokens. Once shop is back, `gyre token reinstate shop`",
+  );
+  await fill();
+  await run("token reinstate shop");
+  expect(await statuses([tenant])).toEqual([200]);
+});

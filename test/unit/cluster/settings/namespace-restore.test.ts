@@ -44,6 +44,17 @@ test("a namespace is closed from its first layout on, across a restart, until it
   expect(states()).toEqual(world.nodes.map(() => [OTHER, 1]));
 });
 
+test("a namespace keeps its origin while closed and open, and across a restart", async () => {
+  const { world, other, create, set } = await start(false);
+  const origin = `${OTHER}.7`;
+  await create(OWN);
+  expect(await world.settle(other.cluster.setOrigin(entryAt(other), origin))).toBeNull();
+  expect(entryAt(other)).toMatchObject({ restoring: OWN, origin });
+  await set(OWN, false);
+  world.restart(other);
+  expect([entryAt(other).restoring, entryAt(other).origin]).toEqual([undefined, origin]);
+});
+
 test("no namespace is closed while a member of the previous release may return", async () => {
   const { create, set } = await start(true);
   expect(await create(OWN)).toMatchObject({ status: "members-too-old" });
