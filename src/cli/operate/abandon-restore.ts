@@ -9,6 +9,7 @@ import { printJson } from "../../program/text/output.ts";
 import { booleanFlag, operand } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
 import { JSON_ARG, SERVER_ARGS } from "../kit/flags.ts";
+import { deleteAndReport } from "./namespace-deletion.ts";
 
 export const abandonRestoreCommand = makeCommand({
   name: "namespace abandon-restore",
@@ -35,9 +36,19 @@ export const abandonRestoreCommand = makeCommand({
     }
     const restore = await restoreOf(await connectChecked(platform, args), name);
     const client = await connect(platform, args, { restore });
-    const done = keeps ? await keep(client, name) : await discard(client, name);
-    if (args.json === true) await printJson(platform, { abandoned: name, keptKeys: keeps });
-    else await platform.stderr.write(`${done}\n`);
+    const json = args.json === true ? { abandoned: name, keptKeys: keeps } : null;
+    // An empty namespace would hand out old numbers again, so only the one that cannot be deleted is left like that.
+    if (!keeps && name !== "default") {
+      await deleteAndReport(platform, client, name, json);
+      return EXIT.done;
+    }
+    if (!keeps) await client.deleteAll({ namespace: name, all: true });
+    await putJson(client, `/v1/namespaces/${name}`, { restoring: false });
+    const done = keeps
+      ? "serves again, with the keys that were restored so far"
+      : "is empty, and serves again";
+    if (json !== null) await printJson(platform, json);
+    else await platform.stderr.write(`${name} ${done}\n`);
     return EXIT.done;
   },
 });
@@ -51,21 +62,4 @@ async function restoreOf(client: GyreClient, name: string): Promise<string> {
   throw new CliError(
     `No restore has closed a namespace ${JSON.stringify(name)}. Nothing was changed: see \`gyre status\``,
   );
-}
-
-async function keep(client: GyreClient, name: string): Promise<string> {
-  await putJson(client, `/v1/namespaces/${name}`, { restoring: false });
-  return `${name} serves again, with the keys that were restored so far`;
-}
-
-/** An empty namespace would hand out old numbers again, so only the one that cannot be deleted is left like that. */
-async function discard(client: GyreClient, name: string): Promise<string> {
-  if (name === "default") {
-    await client.deleteAll({ namespace: name, all: true });
-    await keep(client, name);
-    return `${name} is empty, and serves again`;
-  }
-  const target = `/v1/namespaces/${name}`;
-  await client.send({ method: "DELETE", target, repeatable: false, accept: [204] });
-  return `deleted the namespace ${name}`;
 }

@@ -26,6 +26,7 @@ import { printJson, WIDTH_MAX } from "../../program/text/output.ts";
 import { booleanFlag, operand } from "../kit/arguments.ts";
 import { makeCommand } from "../kit/command.ts";
 import { JSON_ARG, SERVER_ARGS } from "../kit/flags.ts";
+import { deleteAndReport } from "./namespace-deletion.ts";
 import { bodyOf, FIXED_ARGS, kindColumn, parseRule, SETTING_ARGS } from "./namespace-settings.ts";
 import { namespaceFacts, namespaceTable } from "./namespace-table.ts";
 import { confirmTransactions } from "./namespace-transactions.ts";
@@ -213,31 +214,10 @@ export const namespaceDeleteCommand = makeCommand({
       if (!(await platform.confirm(`Delete ${what}?`))) throw new CliError("Nothing was deleted");
       await guard.confirm();
     }
-    const { headers } = await client.send({
-      method: "DELETE",
-      target: targetOf(name),
-      // A retry would report a missing namespace even if the first attempt deleted it.
-      repeatable: false,
-      accept: [204],
-    });
-    const endedGrants = Number(headers.get("gyre-ended-grants") ?? 0);
-    if (args.json === true)
-      await printJson(platform, { deleted: name, ...(endedGrants > 0 && { endedGrants }) });
-    else await platform.stderr.write(`deleted the namespace ${name}\n${endedNote(endedGrants)}`);
-    const tokens = headers.get("gyre-tokens");
-    if (tokens !== null) {
-      await platform.stderr.write(
-        `These access tokens would still be valid for a new namespace ${name}: ${tokens}. Revoke them with \`gyre token revoke ID\`\n`,
-      );
-    }
+    await deleteAndReport(platform, client, name, args.json === true ? { deleted: name } : null);
     return EXIT.done;
   },
 });
-
-function endedNote(grants: number): string {
-  if (grants === 0) return "";
-  return `This has ended ${counted(grants, "grant")} of access tokens. A restore with --reinstate-grants undoes that\n`;
-}
 
 /** With --if-missing, a script must not go on to take locks in a plain namespace of that name. */
 function refuseOtherKind(present: NamespaceView, asked: Readonly<Record<string, unknown>>): void {
