@@ -32,7 +32,7 @@ true satisfies Fits<
   Required<
     Omit<
       Api<"NamespaceSettings">,
-      "policy" | "kind" | "windowSeconds" | "partitionKey" | "transactions" | "restoring"
+      "policy" | "kind" | "windowSeconds" | "partitionKey" | "transactions" | "restoring" | "origin"
     >
   >
 >;
