@@ -131,6 +131,12 @@ status=$(tail -n 1 '${faults}.curl')
 `;
 }
 
+/** A command that leaves a namespace as an interrupted restore does. */
+function closing(name: string): string {
+  const headers = `-H 'Gyre-Restore: ${"a".repeat(32)}' -H 'Content-Type: application/json'`;
+  return `curl -X PUT ${headers} -d '{"restoring":true}' ${cluster.node(1).url}/v1/namespaces/${name}`;
+}
+
 /**
  * Points a script at this test's addresses and files, and stubs commands that run until they are stopped. A curl
  * comment that starts with a status code sets the expected status. The README's clone is left out, since its URL is a
@@ -150,6 +156,10 @@ function here(script: string): string {
     .replaceAll("-o gyre-backup", '-o "$(id -u)"')
     .replaceAll(/^(?:\.\/)?gyre (?=setup)/gm, "gyre-as-root ")
     .replaceAll(/^gyre (?=token)/gm, "gyre-with-secrets ")
+    .replaceAll(
+      /^gyre namespace abandon-restore (\S+)/gm,
+      (line, name) => `${closing(name)}\n${line}`,
+    )
     .replaceAll(/^npx (.*)$/gm, `(cd '${ROOT}' && $1)`)
     .replaceAll(/(?<=\s)(?:deploy|runtimes)\//g, `${ROOT}/$&`)
     .replaceAll(/(?<=[\s=])\/(?=(?:etc|mnt|usr|var)\/)/g, `${system}/`)
