@@ -15,6 +15,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import { withSources } from "../support/entry-points.ts";
 import { DevCluster, freeDevPort } from "../support/harness/dev-cluster.ts";
 import { installGyre } from "../support/harness/installed-gyre.ts";
 import { ON_MACHINES } from "../support/harness/production-page.ts";
@@ -205,7 +206,7 @@ describe.skipIf(TOOLS.length < 3)("the examples of", () => {
 
 /** Setup code for a page whose example needs siblings. */
 const PREPARED: Readonly<Record<string, string>> = {
-  "docs/guides/conflicts.md": `import { createClient } from "gyre/client";
+  "docs/guides/conflicts.md": `import { createClient } from "gyre-client";
     const client = createClient({ endpoints: ["http://127.0.0.1:7101"] });
     await client.put("list", "milk");
     const { context } = await client.get("list");
@@ -232,7 +233,6 @@ const MANY_PROGRAMS = [
 async function nodeHere(program: string): Promise<string> {
   const port = await freeDevPort(1);
   return `${program
-    .replaceAll('"gyre"', `"${join(ROOT, "runtimes/embedded.ts")}"`)
     .replace("/var/lib/shop/gyre", join(directory, "inside"))
     .replace("/etc/gyre/cluster-secret", join(directory, "cluster/cluster-secret"))
     .replace("10.0.0.1:7071", `127.0.0.1:${port}`)
@@ -245,10 +245,7 @@ describe.skipIf(TOOLS.length < 3)("the JavaScript of", () => {
   test.each(pages.filter((page) => !MANY_PROGRAMS.includes(page)))("%s", async (page) => {
     const written = `${PREPARED[page] ?? ""}\n${textIn(page, "js", "ts")}`;
     const program = here(written.includes("createNode") ? await nodeHere(written) : written);
-    const resolved = program
-      .replaceAll(/"gyre[/-]client"/g, `"${join(ROOT, "src/client/client.ts")}"`)
-      .replaceAll('"gyre/testing"', `"${join(ROOT, "runtimes/testing.ts")}"`);
-    writeFileSync(join(directory, "page.ts"), resolved);
+    writeFileSync(join(directory, "page.ts"), withSources(program));
     const { status, stderr } = run(join(PINNED, "node"), "page.ts");
     expect({ status, stderr }).toEqual({ status: 0, stderr: "" });
     const [key = "", words] = LEFT[page] ?? [];

@@ -10,6 +10,7 @@ import { pathToFileURL } from "node:url";
 import { buildSync } from "esbuild";
 import { createClient, type GyreClient, type GyreMirror } from "../../src/client/client.ts";
 import { CHROMIUM, openPage } from "../support/chromium.ts";
+import { ENTRY_POINTS } from "../support/entry-points.ts";
 import { freePorts } from "../support/harness/ports.ts";
 import { until } from "../support/harness/requests.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
@@ -17,15 +18,6 @@ import { ServeCluster } from "../support/harness/serve-cluster.ts";
 setDefaultTimeout(120_000);
 
 const ROOT = resolve(import.meta.dirname, "../..");
-/** Order matters: a name comes before those that are a prefix of it. */
-const ENTRY_POINTS = {
-  "gyre/client/coalesce": join(ROOT, "src/client/coalesce/coalesce.ts"),
-  "gyre/client/routing": join(ROOT, "src/client/routing/routing.ts"),
-  "gyre/client/lock": join(ROOT, "src/client/coordination/lock.ts"),
-  "gyre/client/rate-limit": join(ROOT, "src/client/coordination/rate-limit.ts"),
-  "gyre/client": join(ROOT, "src/client/client.ts"),
-  gyre: join(ROOT, "runtimes/embedded.ts"),
-};
 const PINNED = join(ROOT, "node_modules/.bin");
 
 /** The program of each heading; the blocks of one heading are one program. */

@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { promisify } from "node:util";
 import { REQUEST_TIMEOUT_MAX_MS } from "../../src/core/base/limits.ts";
+import { withSources } from "../support/entry-points.ts";
 import { gyreCommand } from "../support/harness/dev-cluster.ts";
 import { installGyre } from "../support/harness/installed-gyre.ts";
 import { freePorts } from "../support/harness/ports.ts";
@@ -218,8 +219,7 @@ test("the steps of docs/operations/access-tokens.md work from an empty folder", 
     const [start = "", create = "", revoking = ""] = blocks("sh");
     expect(start).toContain("gyre serve");
     expect(run("bash", "-euc", create).status).toBe(0);
-    const source = `${ROOT}/src/client/client.ts`;
-    const program = blocks("js").join("").replace("gyre/client", source);
+    const program = withSources(blocks("js").join(""));
     writeFileSync(join(directory, "page.mts"), program.replace("http://127.0.0.1:7070", url));
     const { stdout, stderr } = run("node", "page.mts");
     expect([stderr, stdout]).toEqual(["", expect.stringMatching(/gyre_\w+.*`write`/)]);

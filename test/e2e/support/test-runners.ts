@@ -16,7 +16,7 @@ const TEST_FILE = BLOCKS.filter((block) => block !== APPLICATION).join("\n");
 const TESTS = TEST_FILE.match(/^test\([\s\S]*?^\}\);$/gm) ?? [];
 const VITEST_IMPORT = 'import { afterEach, beforeEach, test } from "vitest";';
 
-/** What the runners' folder needs installed. It must also resolve `gyre`. */
+/** What the runners' folder needs installed. It must also resolve `gyre` and `gyre-client`. */
 export const RUNNER_PACKAGES = [
   `@types/node@${NODE_TYPES}`,
   "jest@30.5.2",

@@ -9,17 +9,12 @@ import { join, resolve } from "node:path";
 import process from "node:process";
 import { createClient } from "../../../../src/client/client.ts";
 import { tryLock } from "../../../../src/client/coordination/lock.ts";
+import { withSources } from "../../../support/entry-points.ts";
 import { freePorts } from "../../../support/harness/ports.ts";
 import { check, cluster, finish } from "../harness.ts";
 import { cookieOf, until } from "./setup.ts";
 
 const ROOT = resolve(import.meta.dirname, "../../../..");
-const SOURCES: Readonly<Record<string, string>> = {
-  client: "client/client",
-  "client/lock": "client/coordination/lock",
-  "client/rate-limit": "client/coordination/rate-limit",
-  "express-session": "adapters/express-session",
-};
 const { urls, token } = cluster();
 const namespace = `shop-${randomUUID()}`;
 const client = createClient({ endpoints: urls, token, namespace, timeoutMs: 50_000 });
@@ -28,9 +23,10 @@ const folder = mkdtempSync(join(tmpdir(), "gyre-express-"));
 process.on("exit", () => rmSync(folder, { recursive: true, force: true }));
 symlinkSync(join(ROOT, "test/campaigns/conformance/node_modules"), join(folder, "node_modules"));
 const page = readFileSync(join(ROOT, "docs/guides/express-app.md"), "utf8");
-const program = (/^```ts\n(.*?)^```$/ms.exec(page)?.[1] ?? "")
-  .replaceAll(/from "gyre\/(.+?)"/g, (_, name) => `from "${ROOT}/src/${SOURCES[name]}.ts"`)
-  .replaceAll('"shop', `"${namespace}`);
+const program = withSources(/^```ts\n(.*?)^```$/ms.exec(page)?.[1] ?? "").replaceAll(
+  '"shop',
+  `"${namespace}`,
+);
 writeFileSync(join(folder, "app.mts"), program);
 
 async function start(endpoints: readonly string[]) {

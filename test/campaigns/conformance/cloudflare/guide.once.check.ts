@@ -4,6 +4,7 @@ import { execFile } from "node:child_process";
 import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { promisify } from "node:util";
+import { withSources } from "../../../support/entry-points.ts";
 import { check, finish } from "../harness.ts";
 import { assertExpiry, nowSeconds } from "./fixtures.ts";
 import { listKeys, token, url } from "./rest-api.ts";
@@ -41,9 +42,10 @@ function runShell(script: string): Promise<string> {
 }
 
 function runModule(text: string): Promise<string> {
-  const source = text
-    .replace('"gyre/cloudflare"', '"../../../../src/adapters/cloudflare.ts"')
-    .replaceAll(/from "(.+?)"/g, (_, name) => `from "${import.meta.resolve(name)}"`);
+  const source = withSources(text).replaceAll(
+    /from "(.+?)"/g,
+    (_, name) => `from "${import.meta.resolve(name)}"`,
+  );
   return run(process.execPath, "--input-type=module", "--eval", source);
 }
 

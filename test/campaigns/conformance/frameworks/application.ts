@@ -23,8 +23,8 @@ const ENV = {
 };
 const ENTRY_POINTS = {
   client: "src/client/client.ts",
-  "client/coalesce": "src/client/coalesce/coalesce.ts",
-  "client/rate-limit": "src/client/coordination/rate-limit.ts",
+  coalesce: "src/client/coalesce/coalesce.ts",
+  "rate-limit": "src/client/coordination/rate-limit.ts",
   unstorage: "src/adapters/unstorage.ts",
 };
 
@@ -45,15 +45,16 @@ export function filesIn(section: string): Files {
   return Object.fromEntries([...blocks].map(([, path, text]) => [path, text]));
 }
 
-/** Returns its folder, which is removed at exit. It lies where the frameworks resolve, and has `gyre` installed. */
+/** Returns its folder, which is removed at exit. It lies where the frameworks resolve, and has `gyre-client` installed. */
 export function createApplication(files: Files): string {
   mkdirSync(join(CONFORMANCE, ".cache"), { recursive: true });
   const folder = mkdtempSync(join(CONFORMANCE, ".cache/app-"));
   process.on("exit", () => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }));
-  const manifest = { name: "gyre", version: "0.0.0", type: "module", exports: { "./*": "./*.js" } };
+  const exports = { ".": "./client.js", "./*": "./*.js" };
+  const manifest = { name: "gyre-client", version: "0.0.0", type: "module", exports };
   const all = {
     "package.json": '{ "type": "module" }',
-    "node_modules/gyre/package.json": JSON.stringify(manifest),
+    "node_modules/gyre-client/package.json": JSON.stringify(manifest),
     ...files,
   };
   for (const [path, text] of Object.entries(all)) {
@@ -63,7 +64,7 @@ export function createApplication(files: Files): string {
   buildSync({
     absWorkingDir: ROOT,
     entryPoints: ENTRY_POINTS,
-    outdir: join(folder, "node_modules/gyre"),
+    outdir: join(folder, "node_modules/gyre-client"),
     bundle: true,
     splitting: true,
     format: "esm",

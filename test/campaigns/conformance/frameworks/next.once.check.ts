@@ -54,9 +54,9 @@ async function deploy(cacheComponents: boolean, pages: Files) {
   const folder = createApplication({
     "next.config.mjs": `export default ${JSON.stringify(config)};`,
     "jsconfig.json": "{}",
-    "gyre.js": `import { createClient } from "gyre/client";
-      import { coalesce } from "gyre/client/coalesce";
-      import { createRateLimiter } from "gyre/client/rate-limit";
+    "gyre.js": `import { createClient } from "gyre-client";
+      import { coalesce } from "gyre-client/coalesce";
+      import { createRateLimiter } from "gyre-client/rate-limit";
       const options = ${JSON.stringify(options)};
       export const gyre = createClient(options);
       export const coalesced = createClient({ ...options, coalesce });

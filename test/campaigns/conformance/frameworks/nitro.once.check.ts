@@ -27,7 +27,7 @@ const folder = createApplication({
   "routes/user.ts": `import { useKV } from "nitro/kv";
     export default () => useKV("users").setItem("7", { name: "Ann" }).then(() => "stored");`,
 });
-// Nitro imports a driver from its own folder, so it must lie beside `gyre`, as after an installation.
+// Nitro imports a driver from its own folder, so it must lie beside `gyre-client`, as after an installation.
 const nitro = join(folder, "node_modules/nitro");
 cpSync(join(CONFORMANCE, "node_modules/nitro"), nitro, { recursive: true });
 // Nitro's `kv` needs unstorage 2, which it would otherwise offer to install.
