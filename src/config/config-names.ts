@@ -1,7 +1,8 @@
 /** Detects unknown option names and environment variables, and suggests the intended ones. */
 
 import { editDistance } from "../core/text/edit-distance.ts";
-import { environmentName, SERVE_OPTION_KEYS } from "./config-options.ts";
+import { ConfigError } from "./config-error.ts";
+import { environmentName, SERVE_OPTION_KEYS, type ServeOptionKey } from "./config-options.ts";
 
 /** Variables of the other commands, and of `--config`. */
 const OTHER_VARIABLES = [
@@ -28,6 +29,25 @@ export function findUnknownVariables(
     .filter(([name, value]) => !known.includes(name) && !isOfKubernetes(name, value ?? ""))
     .map(([name]) => ({ name, meant: closestName(name, known) }))
     .toSorted((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/**
+ * Refuses an unknown variable that resembles an option which is not set. With GYRE_DATA_DIR, the node would keep its
+ * data in the default directory, perhaps in a container's own file system. `listen` is exempt: applications name their
+ * node in GYRE_HOST and GYRE_PORT, and a wrong listener loses nothing.
+ * @throws ConfigError
+ */
+export function refuseMisspelledVariables(
+  environment: Readonly<Record<string, string | undefined>>,
+  isUnset: (key: ServeOptionKey) => boolean,
+): void {
+  for (const { name, meant } of findUnknownVariables(environment)) {
+    const key = SERVE_OPTION_KEYS.find((each) => environmentName(each) === meant);
+    if (key === undefined || key === "listen" || !isUnset(key)) continue;
+    throw new ConfigError(
+      `Unknown variable ${name}. Did you mean ${meant}? Rename it, or unset it if it is not for this node`,
+    );
+  }
 }
 
 /**

@@ -6,7 +6,7 @@ import { ConfigError } from "./config-error.ts";
 import { parseFile } from "./config-file.ts";
 import { type HttpsConfig, httpsOf } from "./config-https.ts";
 import { checkMembers, type MemberConfig, memberSettings } from "./config-members.ts";
-import { findUnknownVariables } from "./config-names.ts";
+import { findUnknownVariables, refuseMisspelledVariables } from "./config-names.ts";
 import type { ServeOption } from "./config-option.ts";
 import {
   environmentName,
@@ -114,6 +114,9 @@ function configOf(
 ): ServeConfig {
   const isDefault = (key: ServeOptionKey) => findGiven(key, sources, file)?.from === DEFAULT;
   const listen = sources.isEmbedded && isDefault("listen") ? null : values.listen;
+  const isUnset = (key: ServeOptionKey) => isDefault(key) || !findGiven(key, sources, file);
+  // A member's supervisor has checked its environment.
+  if (values.memberIndex === undefined) refuseMisspelledVariables(sources.environment, isUnset);
   checkCombinations(values);
   const https = httpsOf(values);
   checkPortsDiffer(listen, https?.listen, values);

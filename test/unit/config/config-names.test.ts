@@ -49,6 +49,33 @@ describe("environment variables", () => {
     ]);
   });
 
+  test.each([
+    ["GYRE_DATA_DIR", "GYRE_DATA"],
+    ["GYRE_REGOIN", "GYRE_REGION"],
+    ["GYRE_PEERS", "GYRE_JOIN"],
+    ["GYRE_SECRET", "GYRE_CLUSTER_SECRET_FILE"],
+  ])("such as %s stop the start, instead of leaving %s at its default", (name, meant) => {
+    const start = () => resolveServeConfig({ flags: {}, environment: { [name]: "x" }, file: null });
+    expect(start).toThrow(`Unknown variable ${name}. Did you mean ${meant}?`);
+  });
+
+  test("that are unknown only cause a warning if no option is missing because of them", () => {
+    const environment = {
+      GYRE_COLOUR: "red",
+      GYRE_DATA: "/data",
+      GYRE_DATA_DIR: "/mnt/data",
+      GYRE_PORT: "7070",
+      GYRE_URLS: "http://a",
+    };
+    const { warnings } = resolveServeConfig({ flags: {}, environment, file: null });
+    expect(warnings.map(({ fields }) => fields["name"])).toEqual([
+      "GYRE_COLOUR",
+      "GYRE_DATA_DIR",
+      "GYRE_PORT",
+      "GYRE_URLS",
+    ]);
+  });
+
   test("of Kubernetes and of other commands cause no warning and change no option", () => {
     const environment = {
       ...KUBERNETES,
