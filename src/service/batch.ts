@@ -10,6 +10,7 @@ import type { Session } from "../core/records/session.ts";
 import type { ChangeOutcome, GetFound, PutOutcome } from "../replication/replica/requests.ts";
 import type { Patience } from "./admission/admission.ts";
 import { changeRequest, demandChanges } from "./changes.ts";
+import { conditionsOf } from "./conditions.ts";
 import type { Running } from "./entry.ts";
 import type {
   Arrival,
@@ -52,7 +53,7 @@ import {
 } from "./targets.ts";
 import { TimeSlice } from "./time-slice.ts";
 import { type ReceivedValue, timeoutForBytesMs, ValueIntake } from "./value-intake.ts";
-import { contextOf, PutDraft, tombstone } from "./writes.ts";
+import { PutDraft, tombstone } from "./writes.ts";
 
 export type ItemOutcome = ReadOutcome | WriteOutcome | Changed;
 
@@ -356,12 +357,11 @@ class BatchRun<Result> {
     const received = value instanceof Promise ? await value : value;
     const parts = this.#parts;
     const head = keyRequest(target, this.#batch.writes, this.#timeLeftMs(), this.#isBulk);
-    const context = contextOf(parts, target, fields);
+    const { context, ifMatch, ifNoneMatch } = conditionsOf(parts, target, fields);
     const content =
       received === null
         ? tombstone(parts.env, fields)
         : new PutDraft(parts, target, context, fields).complete(received);
-    const { ifMatch = null, ifNoneMatch = null } = fields;
     const plain = Object.assign(head, { context, ifMatch, ifNoneMatch, content });
     const request =
       target.entry.kind === "atomic" ? atomicPut(parts.env, target, plain, fields) : plain;

@@ -2,10 +2,11 @@
 
 import type { ChangeResult } from "../core/atomic/operations.ts";
 import { etagOfRevision } from "../core/atomic/revision.ts";
-import type { Key } from "../core/base/key.ts";
 import { CLOCK_AHEAD_MAX_MS } from "../core/base/limits.ts";
 import type { AckCounts } from "../core/layout/quorum.ts";
 import { afterRead, afterWrite, type Session } from "../core/records/session.ts";
+import { isStillMissing } from "../core/records/still-missing.ts";
+import type { Context } from "../core/records/version.ts";
 import type {
   ChangeOutcome,
   ChangeRequest,
@@ -181,10 +182,12 @@ export function failedWrite(
     return refusalOfFailure(failure, entry.name, entry.kind, request.retry?.issuedMs);
   const { etag } = failure;
   const { context, ifMatch, ifNoneMatch, retry } = request;
+  const failed = { kind: "condition-failed", etag, ifMatch, ifNoneMatch } as const;
+  // The tag of a missing key does not tell whether this condition holds.
+  if (isStillMissing(ifMatch)) return failed;
   // The condition that failed was not the client's, but the one by which the quota refused an earlier attempt.
   if (retry !== undefined && atomicConditionsHold(request, etag))
     return quotaWasExceeded(entry.name);
-  const failed = { kind: "condition-failed", etag, ifMatch, ifNoneMatch } as const;
   if (entry.kind !== "atomic" || context === null) return failed;
   const seen = context.newestStamp === SEEN_ABSENT ? null : etagOfRevision(context.newestStamp);
   return { ...failed, isContextOutdated: seen !== etag };
@@ -197,7 +200,11 @@ export function failedWrite(
 export function contextAfter(sealer: Sealer, outcome: Read | Written | Changed): string | null {
   const { key, entry } = outcome.target;
   if (entry.kind === "counters") return null;
-  if (entry.kind === "atomic") return sealRevision(sealer, key, revisionSeen(outcome));
+  if (entry.kind === "atomic")
+    return sealer.ofContext(key, {
+      entries: tombstoneSeen(outcome),
+      newestStamp: revisionSeen(outcome),
+    });
   if (outcome.kind === "read") {
     const { record } = outcome.found;
     // A write without a context is blind, and would replace what was written since this read.
@@ -207,8 +214,10 @@ export function contextAfter(sealer: Sealer, outcome: Read | Written | Changed):
   return sealer.ofContext(key, outcome.done.context, [outcome.done.dot]);
 }
 
-function sealRevision(sealer: Sealer, key: Key, revision: number): string {
-  return sealer.ofContext(key, { entries: [], newestStamp: revision });
+/** The revision of the tombstone that a get of an atomic key has found. Only `If-Match: "missing"` asks for it. */
+function tombstoneSeen(outcome: Read | Written | Changed): Context {
+  const found = outcome.kind === "read" ? outcome.found.record?.siblings[0] : undefined;
+  return found?.deleted ? [{ ...found.dot, counter: found.stamp }] : [];
 }
 
 function revisionSeen(outcome: Read | Written | Changed): number {

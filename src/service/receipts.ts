@@ -5,9 +5,11 @@
  * under a condition that never holds. That finds the receipt too, or else leaves one that refuses the attempts still
  * under way.
  */
+
 import { conditionsHold } from "../core/atomic/register.ts";
 import { etagOfRevision } from "../core/atomic/revision.ts";
 import type { Key } from "../core/base/key.ts";
+import { isStillMissing } from "../core/records/still-missing.ts";
 import type { Sibling } from "../core/records/version.ts";
 import type { ReplicatedStore } from "../replication/replica/replicated-store.ts";
 import type {
@@ -134,6 +136,8 @@ export function atomicRead({ namespace, timeoutMs }: TransactRequest, key: Key):
 
 /** Whether the conditions of an atomic write hold for the value with this tag. Null means that there is no value. */
 export function atomicConditionsHold(write: Write, etag: string | null): boolean {
+  // The tag does not tell which tombstone the key has.
+  if (isStillMissing(write.ifMatch)) return etag === null;
   const seenRevision = write.context?.newestStamp ?? null;
   return conditionsHold({ ...write, seenRevision }, valueWithTag(etag));
 }

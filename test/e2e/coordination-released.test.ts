@@ -55,6 +55,18 @@ for (const age of ["released", "today's"]) {
       expect([steps, new Set(steps).size]).toEqual([steps.toSorted((a, b) => a - b), 6]);
     });
 
+    test("getOrSet stores a value, and spares a newer one", async () => {
+      const client = clientOf(today);
+      for (const namespace of ["default", "exact"]) {
+        const options = { namespace, ttl: 60, timeoutMs: 50_000 };
+        await client.getOrSet("cached", () => 1, options);
+        const load = () => client.putJson("raced", 2, { namespace }).then(() => 1);
+        await client.getOrSet("raced", load, options);
+        const read = (key: string) => client.getJson(key, { namespace });
+        expect([await read("cached"), await read("raced")]).toEqual([1, 2]);
+      }
+    });
+
     test("a new waiter reserves its turn behind an old holder", async () => {
       const client = clientOf(today);
       const held = await old.acquireLock(clientOf(old), "turn");

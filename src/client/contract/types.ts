@@ -1,5 +1,6 @@
 /** The client's public types. Options have the same names as in the HTTP API. */
 import type { KeptNumbers } from "../../core/encoding/json-numbers.ts";
+import type { CacheMethods } from "./cache-types.ts";
 import type { CallOptions } from "./call-options.ts";
 import type { NamespaceKind } from "./errors.ts";
 import type { ClientWorld, HttpRequest, HttpResponse } from "./http.ts";
@@ -74,7 +75,7 @@ export type Coalescer = (options: never) => unknown;
 /** Opaque: only `createClient` calls it. */
 export type Routing = (options: never) => unknown;
 
-export interface GyreClient extends TransactionMethods {
+export interface GyreClient extends CacheMethods, TransactionMethods {
   /** The namespace of calls that name none. */
   readonly namespace: string;
   /** The timeout of calls that name none, in ms. */

@@ -1,5 +1,7 @@
 /** The methods of a client and of a session: each checks its arguments, sends a request and reads the response. */
 
+import { getOrSet } from "../cache/get-or-set.ts";
+import type { GetOrSetOptions } from "../contract/cache-types.ts";
 import {
   cannotUse,
   checkFunction,
@@ -357,6 +359,10 @@ export class Client implements GyreClient {
 
   getAndTouch(key: string, options = {} as TouchOptions): Promise<TouchedValue | undefined> {
     return getAndTouch(this.#defaults, this, key, options);
+  }
+
+  getOrSet<T>(key: string, load: () => T | PromiseLike<T>, options: GetOrSetOptions): Promise<T> {
+    return getOrSet(this.#defaults, this, key, load, options) as Promise<T>;
   }
 
   async take(key: string, options: WriteOptions = {}): Promise<TakenValue | undefined> {

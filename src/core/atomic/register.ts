@@ -6,6 +6,7 @@ import { ATOMIC_VALUE_BYTES_MAX, EXPIRES_AT_LAST_MS } from "../base/limits.ts";
 import type { Staged, Verdict } from "../intents/attempt.ts";
 import type { AgreedTime } from "../records/clock.ts";
 import { isLive } from "../records/record.ts";
+import { isStillMissing } from "../records/still-missing.ts";
 import type { Sibling } from "../records/version.ts";
 import { type Content, TOMBSTONE, valueSibling } from "./columns.ts";
 import type { Effect } from "./ledger-codec.ts";
@@ -183,6 +184,7 @@ export function conditionsHold(
   { deleted, stamp }: Pick<Sibling, "deleted" | "stamp">,
 ): boolean {
   const { ifMatch, ifNoneMatch, seenRevision } = write;
+  if (isStillMissing(ifMatch)) return deleted && stamp === seenRevision;
   const matches = (wanted: Tags): boolean =>
     !deleted && ("any" in wanted || wanted.tags.includes(etagOfRevision(stamp)));
   if (ifMatch !== null && !matches(ifMatch)) return false;

@@ -2,8 +2,10 @@
  * Conditional requests (RFC 9110, section 13): evaluates the conditions of reads, and explains those that writes
  * failed.
  */
+
 import { CLOCK_AHEAD_MAX_MS } from "../../core/base/limits.ts";
 import { jsonTagOf } from "../../core/records/etag.ts";
+import { isStillMissing } from "../../core/records/still-missing.ts";
 import type { EntityTags } from "../../replication/replica/requests.ts";
 import type { ConditionFailed } from "../../service/outcomes.ts";
 import { parseHttpDate } from "../message/http-date.ts";
@@ -55,6 +57,11 @@ function matches(wanted: EntityTags | null, etag: string): boolean {
 /** Names the exact cause, so that a client is not advised to get the key and retry where that can never succeed. */
 export function conditionProblem(state: Omit<ConditionFailed, "kind">): HttpProblem {
   const { etag, ifMatch, ifNoneMatch } = state;
+  if (isStillMissing(ifMatch)) {
+    const detail =
+      "The key has been written or deleted since its Gyre-Context was issued: get it again";
+    return failed("changed", detail, etag);
+  }
   if (state.isContextOutdated === true) {
     const detail =
       "The key has changed since its Gyre-Context was issued, and in an atomic namespace the context is a condition: get the key again, and decide again";

@@ -3,8 +3,10 @@
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { Consistency } from "../../core/layout/consistency.ts";
 import { resolve } from "../../core/records/conflict.ts";
+import { covers } from "../../core/records/context.ts";
 import { etagOf, jsonTagOf } from "../../core/records/etag.ts";
 import { EMPTY_RECORD, mergeRecords } from "../../core/records/record.ts";
+import { isStillMissing } from "../../core/records/still-missing.ts";
 import type { CausalRecord, Sibling } from "../../core/records/version.ts";
 import type { EntityTags, GetFound, PutContent, PutRequest } from "./requests.ts";
 
@@ -71,6 +73,10 @@ function matches(wanted: EntityTags, etag: string | null): boolean {
  */
 export function preconditionHolds(request: PutRequest, found: Shown, etag: string | null): boolean {
   const { ifMatch, context } = request;
+  if (isStillMissing(ifMatch)) {
+    const { siblings } = found.record ?? EMPTY_RECORD;
+    return etag === null && siblings.every(({ dot }) => covers(context?.entries ?? [], dot));
+  }
   if (ifMatch !== null) {
     if (!matches(ifMatch, etag)) return false;
     if (!("any" in ifMatch) && found.liveSiblings > 1 && context === null) return false;

@@ -52,6 +52,7 @@ describe("an unknown option", () => {
       touch: () => client.touch("k", { ...options, ttl: 5 }),
       take: () => client.take("k", options),
       getAndTouch: () => client.getAndTouch("k", { ...options, ttl: 5 }),
+      getOrSet: () => client.getOrSet("k", String, { ...options, ttl: 5 }),
       getMany: () => client.getMany(["k"], options),
       getTogether: () => client.getTogether(["k"], options),
       transact: () => client.transact(["k"], String, options),

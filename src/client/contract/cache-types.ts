@@ -1,0 +1,18 @@
+/** The public types of `getOrSet`. */
+import type { CallOptions } from "./call-options.ts";
+
+export interface GetOrSetOptions extends CallOptions {
+  /** How long a loaded value is kept, in seconds; 0 for ever. */
+  readonly ttl: number;
+  /** For each request, in ms. After it the call goes on without the store. Default: 2 s. It does not limit `load`. */
+  readonly timeoutMs?: number | undefined;
+}
+
+export interface CacheMethods {
+  /**
+   * The key's JSON value. If it has none, calls `load`, and stores the result unless the key was written or deleted
+   * meanwhile. Concurrent callers share one load, and each gets its own copy. Undefined is returned but not stored.
+   * If the store is full or unreachable, the call still returns what `load` does.
+   */
+  getOrSet<T>(key: string, load: () => T | PromiseLike<T>, options: GetOrSetOptions): Promise<T>;
+}
