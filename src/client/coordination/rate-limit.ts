@@ -2,6 +2,7 @@
 
 import { type Decision, WINDOW_MS_MAX } from "../../core/atomic/window-log.ts";
 import { cannotUse, checkCall, checkType, wrongType } from "../contract/checks.ts";
+import type { GyreConnectionError, GyreError } from "../contract/errors.ts";
 import { type Known, refuseUnknown } from "../contract/known-options.ts";
 import type { GyreClient } from "../contract/types.ts";
 import { isServerRuntime } from "../transport/runtime.ts";
@@ -11,6 +12,7 @@ import { FixedWindow } from "./fixed.ts";
 import { explain } from "./kinds.ts";
 import { LocalWindow } from "./local.ts";
 import { checkWhole } from "./numbers.ts";
+import { isOutage, OUTAGE_RETRY_MS, OUTAGE_TIMEOUT_MS } from "./outage.ts";
 import { SlidingWindow } from "./sliding.ts";
 
 // biome-ignore lint/performance/noBarrelFile: an entry point, whose users can import no other file.
@@ -26,8 +28,13 @@ interface CommonOptions {
    * in the namespace. Limiters with the same prefix and window share their counts.
    */
   readonly prefix: string;
-  /** For a whole call, however many requests it takes. Default: the client's. */
+  /** For a whole call, however many requests it takes. Default: the client's, but at most 2,000 with `onOutage`. */
   readonly timeoutMs?: number | undefined;
+  /**
+   * What `limit` and `peek` return if the cluster is unreachable, overloaded or full. Without it they reject, as they
+   * always do for a mistake such as a wrong token or namespace.
+   */
+  readonly onOutage?: "allow" | "refuse" | undefined;
 }
 
 export type RateLimiterOptions = CommonOptions &
@@ -54,6 +61,10 @@ export interface RateLimitOptions {
 
 export interface RateLimitResult extends Decision {
   readonly limit: number;
+  /** False if `allowed` comes from `onOutage`. `remaining` is then 0, and `resetMs` in a second. */
+  readonly decided: boolean;
+  /** Why there was no decision. The request may have been counted all the same. */
+  readonly error?: GyreError | GyreConnectionError;
 }
 
 /** Each method rejects with WrongKindError, or with the client's error if the cluster cannot decide. */
@@ -79,6 +90,7 @@ const OPTIONS: Known<RateLimiterOptions> = {
   namespace: true,
   timeoutMs: true,
   nowMs: true,
+  onOutage: true,
 };
 const CALL_OPTIONS: Known<RateLimitOptions> = { cost: true, signal: true };
 
@@ -91,7 +103,7 @@ export function createRateLimiter(client: GyreClient, options: RateLimiterOption
       '{ algorithm: "fixed", limit: 20, windowSeconds: 60, prefix: "logins:" }',
     );
   refuseUnknown("createRateLimiter", options, OPTIONS);
-  const { algorithm: name, limit, namespace, prefix } = options;
+  const { algorithm: name, limit, namespace, prefix, onOutage } = options;
   if (!prefix || typeof prefix !== "string")
     throw cannotUse(
       'a rate limiter without a prefix: pass one such as "logins:", so that its keys cannot be those of other data',
@@ -100,8 +112,13 @@ export function createRateLimiter(client: GyreClient, options: RateLimiterOption
   checkCall(options);
   const { nowMs: clock } = options as { readonly nowMs?: () => number };
   checkType("nowMs", clock, "function");
-  const algorithm = algorithmOf(client, options, clock ?? (() => wallMsOf(worldOf(client))));
-  const timeoutMs = options.timeoutMs ?? client.timeoutMs;
+  if (onOutage !== undefined && onOutage !== "allow" && onOutage !== "refuse")
+    throw wrongType("onOutage", onOutage, '"allow" or "refuse"');
+  const nowMs = clock ?? (() => wallMsOf(worldOf(client)));
+  const algorithm = algorithmOf(client, options, nowMs);
+  const timeoutMs =
+    options.timeoutMs ??
+    (onOutage ? Math.min(client.timeoutMs, OUTAGE_TIMEOUT_MS) : client.timeoutMs);
   const run = async <Method extends keyof Algorithm>(
     method: Method,
     key: string,
@@ -127,9 +144,22 @@ export function createRateLimiter(client: GyreClient, options: RateLimiterOption
       return await explain(error, client, kind, `a ${name} window`, call());
     }
   };
+  const decide = async (
+    method: "limit" | "peek",
+    key: string,
+    given: RateLimitOptions | undefined,
+  ): Promise<RateLimitResult> => {
+    try {
+      return { ...(await run(method, key, given)), limit, decided: true };
+    } catch (error) {
+      if (!onOutage || !isOutage(error, given?.signal)) throw error;
+      const resetMs = nowMs() + OUTAGE_RETRY_MS;
+      return { allowed: onOutage === "allow", remaining: 0, resetMs, limit, decided: false, error };
+    }
+  };
   return {
-    limit: async (key, given) => ({ ...(await run("limit", key, given)), limit }),
-    peek: async (key, given) => ({ ...(await run("peek", key, given)), limit }),
+    limit: (key, given) => decide("limit", key, given),
+    peek: (key, given) => decide("peek", key, given),
     refund: (key, given) => run("refund", key, given),
     reset: (key, given) => run("reset", key, given),
   };

@@ -172,7 +172,7 @@ claim("a new limiter decides in one round trip while the window lasts", async ()
         sentBeforeResponse ||= client.sent.length;
       });
     const result = await exact("fixed", 2, 11, client).limit("worker");
-    expect(result).toEqual({ allowed, remaining: 0, resetMs, limit: 2 });
+    expect(result).toEqual({ allowed, remaining: 0, resetMs, limit: 2, decided: true });
     expect([client.sent.length, sentBeforeResponse]).toEqual([3, 3]);
   }
 });
