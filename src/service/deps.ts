@@ -18,7 +18,10 @@ export interface ServiceDeps {
   readonly watches: Watches;
   /** The other members of its machine, with which it shares rate limits. */
   readonly localChannel?: LocalChannel | undefined;
-  readonly membership: Pick<Membership, "layout" | "lacksNamespaces" | "refusesWrites">;
+  readonly membership: Pick<
+    Membership,
+    "layout" | "lacksNamespaces" | "refusesWrites" | "enableTransactions"
+  >;
   readonly settings: Pick<NamespaceSettingsStore, "get">;
   /** A lower bound of the size of a namespace that has a quota. */
   readonly usedBytes: (namespace: NamespaceId) => number;

@@ -279,7 +279,6 @@ export const STATE_GROUPS: readonly StateGroup[] = [
       "intent left to the sweepers": "intent left to the sweepers",
       "decision left to the sweepers": "decision left to the sweepers",
       "transactions enabled during the faults": "enabled during the faults",
-      "atomic refused transactions_disabled": "refused because not yet enabled",
       "one receipt": "ledgers with one receipt",
       "one mark": "ledgers with one mark",
       "one decision": "ledgers with one decision",

@@ -4,7 +4,6 @@ import { GyreError } from "../../client/contract/errors.ts";
 import { counted } from "../../core/base/counted.ts";
 import { CliError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
-import { warnOfTransactions } from "../../program/text/transactions-warning.ts";
 import {
   type Catalog,
   inSession,
@@ -32,7 +31,6 @@ import { type ListedToken, listTokens, loadTokens } from "./restore-tokens.ts";
 
 export interface RestoreFlags extends AccessFlags, ScopeFlags, ClosingFlags {
   readonly resume?: string | undefined;
-  readonly yes?: boolean | undefined;
 }
 
 export interface Restored {
@@ -138,9 +136,6 @@ async function run(
   else
     await refuseUnlessEmpty(session, target.namespaces, unchecked, flags.namespace === undefined);
   await access.refuseOpening(target);
-  const enabling = enablingTransactions(unchecked, target).map(({ name }) => name);
-  // Before the backup is read, which may take longer than anyone waits for a question.
-  if (enabling.length > 0) await warnOfTransactions(platform, enabling, flags.yes);
   const manifest = await checkBackup(session, backup, flags);
   const planned = planRestore(manifest, target, flags);
   await access.closeCluster(target);
@@ -235,13 +230,6 @@ function refuseRenewed({ state, path }: RestoreJournal, target: Catalog): void {
       `The namespace ${name} was deleted since this restore began: remove ${path} to start over`,
     );
   }
-}
-
-/** A namespace that exists keeps its own setting. */
-function enablingTransactions(planned: readonly Planned[], target: Catalog): Planned[] {
-  return planned.filter(
-    ({ name, transactions }) => transactions && !target.namespaces.some((one) => one.name === name),
-  );
 }
 
 async function createNamespaces(work: Work): Promise<void> {

@@ -69,7 +69,7 @@ const CLUSTER_ARGS = {
   "insecure-allow-anonymous": booleanFlag(
     "Restore keys that were behind access tokens into a cluster that serves requests without one",
   ),
-  yes: booleanFlag("Do not ask before enabling transactions, which cannot be undone"),
+  yes: booleanFlag("Has no effect"),
   resume: valueFlag(
     "FILE",
     "The journal that lets a restore resume (default: in the backup; for a repository, here)",
@@ -94,6 +94,7 @@ export function restoreCommand(platform: Platform): Command {
     name: "restore",
     description:
       "Restore a cluster backup into a running cluster, or a node's backup into a data directory",
+    hiddenFlags: ["yes"],
     examples: [
       "gyre restore /mnt/backups/monday --namespace default --into monday",
       "gyre restore s3://backups/gyre --at 2026-03-01T09:00Z --identity-file key.txt",

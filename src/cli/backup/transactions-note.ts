@@ -26,13 +26,7 @@ export function clusterTransactionsNote(
       ? "Not all keys were restored, so any transaction may be incomplete."
       : `A backup is not one instant: a transaction that ran between ${isoTime(manifest.startedAtMs)} and ${isoTime(endOf(manifest))} ` +
         "may be incomplete. Those that were acknowledged earlier are whole.";
-  const disabled = concerned
-    .filter(({ transactions }) => transactions !== true)
-    .map(
-      ({ name }) =>
-        `${name} existed without transactions, and still has none. To enable them: \`gyre namespace set ${name} --transactions true\`\n`,
-    );
-  return `Warning: ${names} may hold part of a transaction. ${affected} ${ADVICE}\n${disabled.join("")}`;
+  return `Warning: ${names} may hold part of a transaction. ${affected} ${ADVICE}\n`;
 }
 
 /** For the backup of a node or a machine. `names` are its namespaces with transactions. */

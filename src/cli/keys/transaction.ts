@@ -45,7 +45,7 @@ export const transactionCommand = makeCommand({
     ...FLAGS,
   },
   examples: [
-    "gyre namespace create bank --kind atomic --transactions true --if-missing",
+    "gyre namespace create bank --kind atomic --if-missing",
     `gyre transaction -n bank '[{"op":"put","key":"ann","text":"9"},{"op":"put","key":"bob","text":"0"}]'`,
     `gyre transaction -n bank '[{"op":"add","key":"ann","by":-5,"min":0},{"op":"add","key":"bob","by":5}]'`,
     `gyre transaction -n bank '[{"op":"get","key":"ann"},{"op":"get","key":"bob"}]'`,

@@ -76,8 +76,7 @@ export const SETTING_ARGS = {
   },
   transactions: {
     ...TRUE_OR_FALSE,
-    description:
-      "For an atomic namespace: allow transactions over several keys. Cannot be switched off",
+    description: "Not needed: every atomic namespace has transactions",
   },
   "bytes-max": valueFlag(
     "SIZE",

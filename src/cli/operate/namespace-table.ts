@@ -50,7 +50,6 @@ const COLUMNS: readonly Column[] = [
     detail: ({ refusalsPerSecond }) => ratesText(refusalsPerSecond, REFUSAL_NAMES),
   },
   { title: "KIND", cell: kindColumn },
-  { title: "TRANSACTIONS", cell: ({ transactions }) => (transactions ? "true" : undefined) },
   { title: "POLICY", cell: policyText },
   { title: "LIMITS", cell: limitsText },
   { title: "PARTITION KEY", cell: ({ partitionKey }) => partitionKey && ruleText(partitionKey) },

@@ -29,15 +29,14 @@ import { JSON_ARG, SERVER_ARGS } from "../kit/flags.ts";
 import { deleteAndReport } from "./namespace-deletion.ts";
 import { bodyOf, FIXED_ARGS, kindColumn, parseRule, SETTING_ARGS } from "./namespace-settings.ts";
 import { namespaceFacts, namespaceTable } from "./namespace-table.ts";
-import { confirmTransactions } from "./namespace-transactions.ts";
 import { missingNote, readUsage } from "./usage.ts";
 
 const NAME_ARG = {
   name: operand("the namespace"),
 } as const;
-const YES_ARG = {
-  yes: booleanFlag("With --transactions true: do not ask for confirmation on a terminal"),
-} as const;
+/** Like `--transactions`, scripts may pass it, but nobody needs to. */
+const YES_ARG = { yes: booleanFlag("Has no effect") } as const;
+const UNNEEDED_FLAGS = ["transactions", "yes"];
 const COUNTED_KEYS_MAX = 1000;
 /** Millions of dead keys would delay the question for minutes. After this many pages it names no number. */
 const COUNTED_PAGES_MAX = 100;
@@ -116,11 +115,11 @@ export const namespaceCreateCommand = makeCommand({
     ...SERVER_ARGS,
     ...JSON_ARG,
   },
+  hiddenFlags: UNNEEDED_FLAGS,
   examples: [
     "gyre namespace create shop --conflict siblings",
     "gyre namespace create sessions --policy n=2 --default-ttl-seconds 86400",
     "gyre namespace create locks --kind atomic",
-    "gyre namespace create accounts --kind atomic --transactions true",
     "gyre namespace create hits --kind counters --window-seconds 60",
     "gyre namespace create users --partition-key-delimiter : --partition-key-depth 2",
   ],
@@ -137,15 +136,9 @@ export const namespaceCreateCommand = makeCommand({
     if (present !== undefined) {
       refuseOtherKind(present, body);
       refuseOtherRule(present, parseRule(args));
-      if (body["transactions"] === true && present.transactions !== true) {
-        throw new CliError(
-          `The namespace ${name} already exists without transactions. To enable them: ${commandLineFor(platform, args)(`namespace set ${name} --transactions true`)}`,
-        );
-      }
       // Refuses another placement, and other settings.
       await client.ensureNamespace(name, { ...body, kind: present.kind });
     }
-    await confirmTransactions(platform, name, present, body, args.yes);
     const view = present ?? (await put(client, name, body));
     if (args.json === true) await printJson(platform, view);
     else
@@ -160,8 +153,8 @@ export const namespaceSetCommand = makeCommand({
   name: "namespace set",
   description: "Change the given settings of a namespace",
   args: { ...NAME_ARG, ...FIXED_ARGS, ...SETTING_ARGS, ...YES_ARG, ...SERVER_ARGS, ...JSON_ARG },
-  // These are fixed at creation. Accepting the flags gets the user the server's reason, not "unknown flag".
-  hiddenFlags: Object.keys(FIXED_ARGS),
+  // Some are fixed at creation. Accepting their flags gets the user the server's reason, not "unknown flag".
+  hiddenFlags: [...Object.keys(FIXED_ARGS), ...UNNEEDED_FLAGS],
   examples: [
     "gyre namespace set shop --consistency local-quorum --strict true",
     "gyre namespace set shop --bytes-max 10GiB --requests-per-second-per-node 500",
@@ -170,14 +163,15 @@ export const namespaceSetCommand = makeCommand({
     const name = checkedName(args.name);
     const body = bodyOf(args);
     if (Object.keys(body).length === 0) {
-      const flags = Object.keys(SETTING_ARGS).map((flag) => `--${flag}`);
+      const flags = Object.keys(SETTING_ARGS)
+        .filter((flag) => !UNNEEDED_FLAGS.includes(flag))
+        .map((flag) => `--${flag}`);
       throw usageError(`Nothing to change: give one of ${flags.join(", ")}`);
     }
     const client = await connectChecked(platform, args);
     // A PUT would create a namespace from a mistyped name.
     const present = await find(client, name);
     if (present === undefined) throw missing(name);
-    await confirmTransactions(platform, name, present, body, args.yes);
     const view = await put(client, name, body);
     if (args.json === true) await printJson(platform, view);
     else await platform.stdout.write(namespaceFacts(view));

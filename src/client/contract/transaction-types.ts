@@ -3,7 +3,7 @@ import type { CallOptions } from "./call-options.ts";
 import type { PreconditionReason } from "./error-facts.ts";
 import type { GyreValue, PutValue } from "./value.ts";
 
-/** These need an atomic namespace with `transactions: true`, and otherwise reject with `transactions_disabled`. */
+/** These need an atomic namespace, and otherwise reject with `transactions_disabled`. */
 export interface TransactionMethods {
   /** Begins a transaction on up to 32 keys. Nothing is sent or locked before its `commit`. */
   transaction(): Transaction;

@@ -86,7 +86,7 @@ export interface GyreClient extends CacheMethods, TransactionMethods {
    * Creates the namespace if it is missing, which needs the right `admin`. An existing one is never changed, and any
    * token for it will do. It must have the kind and every given setting, except the limits `valueBytesMax`, `bytesMax`
    * and `requestsPerSecondPerNode`. Otherwise the call rejects with the code `kind_fixed`, `partition_key_fixed`,
-   * `policy_fixed`, `transactions_disabled` or `settings_differ`.
+   * `policy_fixed` or `settings_differ`.
    */
   ensureNamespace(name: string, options?: NamespaceOptions): Promise<Namespace>;
   /** A conditional get: `unchanged`, without the value, if the key still has this ETag. */
@@ -211,7 +211,7 @@ export interface NamespaceOptions extends Omit<CallOptions, "namespace"> {
   readonly windowSeconds?: number | undefined;
   /** Keeps keys with the same partition key on the same replicas. It cannot change later. */
   readonly partitionKey?: PartitionKeyRule | undefined;
-  /** Allows transactions in an atomic namespace. They cannot be switched off. */
+  /** Not needed: every atomic namespace has transactions. */
   readonly transactions?: boolean | undefined;
   /** A placement policy, by name or spelled out. */
   readonly policy?: string | Placement | undefined;
@@ -242,7 +242,7 @@ export interface Namespace {
   readonly windowSeconds?: number;
   /** Only if it was created with one. */
   readonly partitionKey?: PartitionKeyRule;
-  /** Only if they are enabled. */
+  /** Present from the first transaction on. */
   readonly transactions?: true;
   /** Only while a restore keeps it closed. Calls for its keys then reject with `namespace_restoring`. */
   readonly restoring?: true;

@@ -25,8 +25,6 @@ import type { Pacer, Requester } from "../transport/request.ts";
 import { otherPlacement, otherSettings } from "./namespace-differences.ts";
 import { afterWrite, isForeign, isOwnGyreError, type Sources } from "./own-errors.ts";
 
-export const TRANSACTIONS_FLAG = " --transactions true";
-
 /**
  * A new namespace is visible a moment before its settings are stored. So that programs can start together, one that
  * finds other settings looks again for this long, and at most this often, before it rejects.
@@ -90,7 +88,7 @@ export async function makeNamespace(
   fieldsOf(options, '{ kind: "atomic" }');
   refuseUnknown(mayExist ? "ensureNamespace" : "createNamespace", options, NAMESPACE_OPTIONS);
   const { timeoutMs, signal, kind = "plain", ...given } = withInherited(options);
-  const { windowSeconds, partitionKey, transactions, policy: _policy, ...settings } = given;
+  const { windowSeconds, partitionKey, transactions: _, policy: _policy, ...settings } = given;
   const leftMs = sender.countdown(timeoutMs);
   const call = () => ({ timeoutMs: leftMs(), signal });
   const look = () => fetchNamespace(sender, name, call());
@@ -113,8 +111,7 @@ export async function makeNamespace(
     isRepeat = response.isRepeat;
     if (response.status === 403) {
       const { problem, message } = errorOf(response);
-      const flags = ruleFlags(partitionKey) + (transactions ? TRANSACTIONS_FLAG : "");
-      adviseKind(found, kind, windowSeconds, flags);
+      adviseKind(found, kind, windowSeconds, ruleFlags(partitionKey));
       throw new GyreError(response, {
         ...problem,
         detail: `${message}. ${found.message}`,
@@ -154,7 +151,7 @@ export async function makeNamespace(
 function fixedDifference(
   namespace: Namespace,
   kind: NamespaceKind,
-  { windowSeconds, partitionKey, policy, transactions }: NamespaceOptions,
+  { windowSeconds, partitionKey, policy }: NamespaceOptions,
 ): readonly [code: string, detail: string] | undefined {
   const window = namespace.windowSeconds;
   if (namespace.kind !== kind || (windowSeconds ?? window) !== window) {
@@ -168,9 +165,5 @@ function fixedDifference(
   }
   const placement = otherPlacement(namespace, policy);
   if (placement) return ["policy_fixed", `${placement}. That cannot change: use another namespace`];
-  if (transactions && !namespace.transactions) {
-    const detail = `has no transactions. To enable them: gyre namespace set ${namespace.name}${TRANSACTIONS_FLAG}`;
-    return ["transactions_disabled", detail];
-  }
   return undefined;
 }

@@ -15,7 +15,6 @@ import { writeHeaders } from "../encoding/writes.ts";
 import { errorOf, jsonOf } from "../transport/failures.ts";
 import type { Outgoing, Requester } from "../transport/request.ts";
 import type { Defaults } from "./defaults.ts";
-import { TRANSACTIONS_FLAG } from "./namespaces.ts";
 import { isForeign, isOwnGyreError } from "./own-errors.ts";
 import type { WireOperation } from "./transaction-builder.ts";
 
@@ -121,5 +120,5 @@ export function readCommitted(response: HttpResponse): { revision: number; etag:
 
 /** The error to throw for a failed request. That of a missing namespace names the command that creates it. */
 export function explained(error: unknown, call: CallOptions): unknown {
-  return isForeign(error, call) ? error : adviseKind(error, "atomic", undefined, TRANSACTIONS_FLAG);
+  return isForeign(error, call) ? error : adviseKind(error, "atomic");
 }

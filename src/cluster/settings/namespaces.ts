@@ -85,6 +85,8 @@ export type NamespacesParts = Uses<
 
 export class Namespaces {
   readonly #parts: NamespacesParts;
+  /** By the namespace's id. */
+  readonly #enabling = new Map<number, Promise<EnableTransactionsOutcome>>();
 
   constructor(parts: NamespacesParts) {
     this.#parts = parts;
@@ -117,7 +119,16 @@ export class Namespaces {
     }
   }
 
-  async enableTransactions({ name, id }: NamespaceEntry): Promise<EnableTransactionsOutcome> {
+  /** A namespace's first transactions may come in a burst, so they share one proposal. */
+  enableTransactions(entry: NamespaceEntry): Promise<EnableTransactionsOutcome> {
+    const outcome =
+      this.#enabling.get(entry.id) ??
+      this.#enableTransactions(entry).finally(() => this.#enabling.delete(entry.id));
+    this.#enabling.set(entry.id, outcome);
+    return outcome;
+  }
+
+  async #enableTransactions({ name, id }: NamespaceEntry): Promise<EnableTransactionsOutcome> {
     const proposal = { act: "enable-transactions", name, id } as const;
     const { status, reason } = await this.#propose(proposal);
     switch (status) {

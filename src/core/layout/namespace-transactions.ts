@@ -1,6 +1,6 @@
 /**
- * Transactions are a setting of an atomic namespace. Unlike the others it is part of the layout, because a node that
- * ignored it would read past intents. It is never switched off: any row may still hold an intent.
+ * Every atomic namespace takes transactions, and its first one sets `transactions` in the layout. From then on its rows
+ * may hold intents, which a node that did not know would read past. It is never unset: any row may still hold one.
  */
 import type { LayoutDocument, NamespaceEntry } from "./layout.ts";
 

@@ -8,7 +8,7 @@ import type { Refusal } from "../../service/refusal.ts";
 export const PROBLEM_CODES = {
   bad_request: { status: 400, title: "The request is malformed" },
   invalid_session: { status: 400, title: "The session was not issued by this cluster" },
-  transactions_disabled: { status: 400, title: "The namespace does not allow transactions" },
+  transactions_disabled: { status: 400, title: "Only an atomic namespace has transactions" },
   unauthorized: { status: 401, title: "The request needs a valid access token" },
   forbidden: { status: 403, title: "The request's origin or access token does not allow it" },
   not_found: { status: 404, title: "There is nothing here" },
@@ -117,7 +117,7 @@ function creationAdvice(namespace: string, neededFor: Refusal["neededFor"]): str
     return `: create it with \`${command}\` or ${request}. ${note}`;
   }
   if (neededFor === "transaction") {
-    return `: create it with \`${command} --kind atomic --transactions true\` or ${request} {"kind":"atomic","transactions":true}`;
+    return `: create it with \`${command} --kind atomic\` or ${request} {"kind":"atomic"}`;
   }
   const note =
     neededFor === "add"

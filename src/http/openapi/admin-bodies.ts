@@ -83,7 +83,7 @@ export function namespaceBody() {
       "Required for counters, and only there.",
     ),
     partitionKey: partitionKey().nullable(),
-    transactions: flag().describe("Only in an atomic namespace. It cannot be switched off."),
+    transactions: flag().describe("Not needed: every atomic namespace has transactions."),
     restoring: flag().describe(
       "Used by gyre restore, with Gyre-Restore. True closes the namespace to clients, and false opens it again.",
     ),

@@ -45,7 +45,7 @@ export const TRANSACTION_ROUTE: Route = {
     tag: "Keys",
     summary: "Write or read up to 32 keys as one",
     description:
-      "Needs an atomic namespace with `transactions`. Either puts, deletes, adds and checks, which all take effect " +
+      "Needs an atomic namespace. Either puts, deletes, adds and checks, which all take effect " +
       "or none does, or only gets, which see one instant. Each key may occur once. A refusal is that of the single " +
       "operation, with its `index`. The retry headers cover the whole request. The response has the request's " +
       "type. In MessagePack, values are bytes instead of base64.",

@@ -24,17 +24,16 @@ import { auditWrite, type ConditionFailed, failedWrite, type Read } from "../out
 import type { ServiceParts } from "../parts.ts";
 import { checkQuota } from "../quota.ts";
 import { receiptOr } from "../receipts.ts";
-import { atOperation, NOT_ADMITTED, notReady, Refusal, refusalOfFailure } from "../refusal.ts";
+import { atOperation, NOT_ADMITTED, type Refusal, refusalOfFailure } from "../refusal.ts";
 import {
   closedMeanwhile,
-  findOpenNamespace,
   type KeyTarget,
   keyTarget,
   type NamespaceView,
-  refreshInTime,
   sessionOf,
   termsOf,
 } from "../targets.ts";
+import { allowIntents, findAtomicNamespace } from "./transaction-namespace.ts";
 import {
   keyOperationsOf,
   type PreparedOperation,
@@ -100,14 +99,14 @@ export async function runTransaction(
   const { clock } = parts.env;
   const session = sessionOf(parts, input);
   const source = input.open();
-  const view = await findTransactionNamespace(parts, input.namespace, parent);
+  const found = await findAtomicNamespace(parts, input.namespace, parent);
   // Only to refuse options that an atomic namespace does not have.
-  termsOf(source.reads, view, "r");
-  termsOf(source.writes, view, "w");
+  termsOf(source.reads, found, "r");
+  termsOf(source.writes, found, "w");
   // The parent stays idle to its end: after the body, the keys have a ticket of their own. A transaction that waits
   // for a contended key then keeps no batch from starting.
   parent.receiving();
-  const items = await source.receive({ namespace: view.entry.name, tokenId: permit.id });
+  const items = await source.receive({ namespace: found.entry.name, tokenId: permit.id });
   const deadlineMs = clock.monotonicMs() + parent.leftMs(parts.requestTimeoutMs);
   const startByMs =
     deadlineMs - (parent.timeoutMs(parts.requestTimeoutMs) * ADMISSION_FINISH_PERCENT) / 100;
@@ -116,9 +115,11 @@ export async function runTransaction(
     isGone: () => input.isGone?.() === true,
     remote: () => input.remote?.() ?? { address: null },
   };
-  const operations = keyOperationsOf({ permit, namespace: view.entry.name, client }, items);
+  const operations = keyOperationsOf({ permit, namespace: found.entry.name, client }, items);
   parent.chargeItems(operations.length);
   return await parts.entry.runTogether(operations, parent, async (keys) => {
+    // Only now, so that a request which is malformed or forbidden changes no layout.
+    const view = found.entry.transactions ? found : await allowIntents(parts, found, startByMs);
     const timeoutMs = Math.floor(deadlineMs - clock.monotonicMs());
     if (timeoutMs <= 0) throw NOT_ADMITTED;
     parts.store.noteSingleRequest();
@@ -128,35 +129,6 @@ export async function runTransaction(
     const outcome = await (isRead ? getTogether(parts, admitted) : transact(parts, admitted));
     return closedMeanwhile(parts.membership, view.entry, permit, !isRead) ?? outcome;
   });
-}
-
-/** Asks peers before it refuses, because another node may have just enabled transactions. @throws Refusal */
-async function findTransactionNamespace(
-  parts: ServiceParts,
-  name: string,
-  parent: Running,
-): Promise<NamespaceView> {
-  const { permit } = parent.operation;
-  const known = await findOpenNamespace(parts, permit, name, parent);
-  if (known.entry.transactions === true) return known;
-  const isCurrent = (await refreshInTime(parts, parent)) && !parts.membership.lacksNamespaces();
-  const view = await findOpenNamespace(parts, permit, name, parent);
-  if (view.entry.transactions === true) return view;
-  if (view.entry.kind !== "atomic") {
-    throw new Refusal(
-      "transactions_disabled",
-      `The namespace "${name}" is not atomic, so it cannot have transactions. Create another with \`gyre namespace create NAME --kind atomic --transactions true\``,
-    );
-  }
-  if (!isCurrent) {
-    throw notReady(
-      `This node cannot learn whether transactions have been enabled in the namespace "${name}". Nothing was done; retry, or use another node`,
-    );
-  }
-  throw new Refusal(
-    "transactions_disabled",
-    `The namespace "${name}" does not allow transactions. Enable them with \`gyre namespace set ${name} --transactions true\` or PUT /v1/namespaces/${name} {"transactions":true}. That cannot be undone`,
-  );
 }
 
 async function getTogether(

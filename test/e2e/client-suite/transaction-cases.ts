@@ -27,7 +27,7 @@ export const TRANSACTION_CASES: Cases = {
         [undefined, null],
       ],
     );
-    const error = await errorOf(gyre.getTogether([user], { namespace: "atomic" }));
+    const error = await errorOf(gyre.getTogether([user], { namespace: "default" }));
     same(Object(error).code, "transactions_disabled");
   },
 

@@ -9,7 +9,6 @@ import {
   type HttpCall,
   hadNoEffect,
   isAboveQuota,
-  isNotEnabled,
   isUnavailable,
   type Reply,
 } from "./attempts.ts";
@@ -166,7 +165,7 @@ export class AtomicCall {
         this.#issuedMs = horizonMs + 1;
         this.attempt(pickNode());
       }
-    } else if (isUnavailable(reply) || isAboveQuota(world, reply) || isNotEnabled(world, reply)) {
+    } else if (isUnavailable(reply) || isAboveQuota(world, reply)) {
       if (hadNoEffect(reply)) this.#unsure--;
       world.clock.after(random.between(0, 50), () => this.#moveOn(number, reply));
     } else if (

@@ -125,15 +125,7 @@ export function isAboveQuota({ options }: World, { problem }: Reply): boolean {
   return options.hasQuotas === true && problem.code === "quota_exceeded";
 }
 
-/** The operator has not enabled transactions yet, or the node has not heard of that. */
-export function isNotEnabled({ options }: World, { problem }: Reply): boolean {
-  return (
-    options.kinds?.transactions?.enabledAfterMs !== undefined &&
-    problem.code === "transactions_disabled"
-  );
-}
-
-/** Only a missed quorum leaves the outcome open, and it may say that it does not. REQUIRES: one of the three above. */
+/** Only a missed quorum leaves the outcome open, and it may say that it does not. REQUIRES: one of the two above. */
 export function hadNoEffect({ problem }: Reply): boolean {
   return problem.code !== "quorum_not_reached" || problem.indeterminate === false;
 }

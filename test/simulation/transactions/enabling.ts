@@ -1,4 +1,4 @@
-/** The operator of a world whose namespace gets transactions only while its clients and faults are running. */
+/** The operator of a world who sets `transactions` during the faults, in a race with the clients' first ones. */
 import { urlOf } from "../client-call.ts";
 import { askAndWait, FORM_LIMIT_MS } from "../forming.ts";
 import { streamOf } from "../seeded-random.ts";

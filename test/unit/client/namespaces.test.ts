@@ -115,15 +115,13 @@ claim("ensureNamespace waits for the settings of a namespace that is being creat
   expect((await client.ensureNamespace("young", { strict: true })).strict).toBe(true);
 });
 
-claim("ensureNamespace creates transactions, and refuses a namespace without them", async () => {
+claim("ensureNamespace takes `transactions` for any atomic namespace", async () => {
   const client = cluster.client();
   const options = { kind: "atomic", transactions: true } as const;
   for (const each of [options, options, { kind: "atomic" } as const])
     expect(await client.ensureNamespace("ledger", each)).toMatchObject(options);
   await client.createNamespace("single", { kind: "atomic", transactions: false });
-  const { code, message } = await errorOf(client.ensureNamespace("single", options));
-  expect(code).toBe("transactions_disabled");
-  expect(message).toContain("gyre namespace set single --transactions true");
+  expect(await client.ensureNamespace("single", options)).toMatchObject({ kind: "atomic" });
 });
 
 claim("explain names a key's partition key, if it has one", async () => {

@@ -195,10 +195,21 @@ claim("an operation of a batch may name only the batch's namespace", async () =>
   expect(await client.batch([{ ...deletion, ...other }], other)).toMatchObject([{ status: 204 }]);
 });
 
-claim("a namespace without transactions, or a missing one, names the command", async () => {
-  const codes = { atomic: "transactions_disabled", nowhere: "namespace_not_found" };
+claim("an atomic namespace takes a burst of first transactions at every node", async () => {
+  await connect().ensureNamespace("unflagged", { kind: "atomic" });
+  const clients = [0, 1, 2].map((node) => cluster.client(node, { namespace: "unflagged" }));
+  const commits = [...clients, ...clients].map((client, at) =>
+    client.transaction().put(`a${at}`, "1").put(`b${at}`, "2").commit(),
+  );
+  for (const result of await Promise.all(commits)) expect(result.ok).toBe(true);
+  const entries = await connect().getTogether(["a5", "b0"], { namespace: "unflagged" });
+  expect(entries.map(({ value }) => value?.text())).toEqual(["1", "2"]);
+});
+
+claim("a namespace that is not atomic, or a missing one, names the command", async () => {
+  const codes = { default: "transactions_disabled", nowhere: "namespace_not_found" };
   for (const [namespace, code] of Object.entries(codes)) {
-    const wanted = { code, message: expect.stringContaining("--transactions true") };
+    const wanted = { code, message: expect.stringContaining("--kind atomic`") };
     const transaction = connect().transaction().delete("k");
     expect(await reasonOf(transaction.commit({ namespace }))).toMatchObject(wanted);
     expect(await reasonOf(connect().getTogether(["k"], { namespace }))).toMatchObject(wanted);

@@ -275,13 +275,12 @@ describe.skipIf(lacksBrowser)("the live data view in Chromium", () => {
     );
   });
 
-  test("creates a namespace with transactions", async () => {
+  test("creates an atomic namespace", async () => {
     await site.open();
     await user.button("New namespace");
     await user.fill({ name: "ledger", kind: "atomic" });
-    await user.fill({ transactions: "true" });
     await user.submit("dialog");
-    await user.see("#namespace :checked", "ledger (atomic; transactions)");
+    await user.see("#namespace :checked", "ledger (atomic)");
   });
 
   test("creates a namespace with partition keys, and shows a key's as text", async () => {

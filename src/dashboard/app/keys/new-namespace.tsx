@@ -20,7 +20,6 @@ async function create(field: Fields): Promise<void> {
   if (!parsed.ok) throw new Error(parsed.reason);
   await createJson(`/v1/namespaces/${field("name")}`, {
     kind: field("kind"),
-    ...(field("transactions") && { transactions: true }),
     ...(field("conflict") && { conflict: field("conflict") }),
     ...(field("window") && { windowSeconds: Number(field("window")) }),
     ...(field("delimiter") && {
@@ -85,25 +84,12 @@ export function NewNamespace({ reload, onCreated }: Props) {
             </select>
           </label>
         )}
-        {kind === "atomic" && <TransactionsField />}
       </div>
       <PartitionKeyFields />
       <p class="soft small">
         The kind, the placement policy and the partition key are fixed at creation.
       </p>
     </Dialog>
-  );
-}
-
-function TransactionsField() {
-  return (
-    <label>
-      Transactions
-      <select name="transactions">
-        <option value="">no</option>
-        <option value="true">yes, permanently</option>
-      </select>
-    </label>
   );
 }
 

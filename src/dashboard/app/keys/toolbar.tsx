@@ -20,12 +20,11 @@ export function listablePrefixes(permit: Permit, namespace: string): string[] {
 }
 
 function labelOf(namespace: Namespace): string {
-  const { name, kind, windowSeconds, partitionKey, transactions, restoring } = namespace;
+  const { name, kind, windowSeconds, partitionKey, restoring } = namespace;
   const window = windowSeconds === undefined ? "" : `, ${number(windowSeconds)} s`;
   const notes = [
     ...(restoring === true ? ["closed for a restore"] : []),
     ...(kind === "plain" ? [] : [`${kind}${window}`]),
-    ...(transactions === true ? ["transactions"] : []),
     ...(partitionKey === undefined
       ? []
       : [`partition key "${partitionKey.delimiter}", depth ${partitionKey.depth}`]),

@@ -44,26 +44,20 @@ test("a backup has the version that describes transactions", () => {
   expect(manifest.version).toBe(4);
 });
 
-test("a restore enables transactions after a warning, and says which may be incomplete", async () => {
-  const { out, err } = await restore("app", "copy");
-  expect(err).toContain("cannot be switched off");
+test("a restore says which transactions may be incomplete", async () => {
+  const { out } = await restore("app", "copy");
   expect(out).toContain("copy may hold part of a transaction");
   expect(out).toContain(`between ${isoTime(manifest.startedAtMs)} and`);
   expect(out).toContain("acknowledged earlier are whole");
   expect(await transactionsOf("copy")).toBe(true);
 });
 
-test("on a terminal a restore asks before it enables transactions, unless it has --yes", async () => {
-  const atTerminal = (confirms: boolean, from: string, into: string, ...more: string[]) =>
-    Object.assign(cli(cluster, platform.stored), { stdinIsTerminal: true, confirms }).run(
-      ...["restore", "b", "--namespace", from, "--into", into, ...more],
+test("a restore asks nothing on a terminal, and still takes --yes", async () => {
+  const atTerminal = (into: string, ...more: string[]) =>
+    Object.assign(cli(cluster, platform.stored), { stdinIsTerminal: true, confirms: false }).run(
+      ...["restore", "b", "--namespace", "app", "--into", into, ...more],
     );
-  expect(await atTerminal(false, "app", "asked")).toBe(1);
-  expect((await cluster.fetch("/v1/namespaces/asked")).status).toBe(404);
-  expect(await atTerminal(true, "app", "asked")).toBe(0);
-  expect(await atTerminal(false, "app", "unasked", "--yes")).toBe(0);
-  expect([await transactionsOf("asked"), await transactionsOf("unasked")]).toEqual([true, true]);
-  expect(await atTerminal(false, "locks", "harmless")).toBe(0);
+  expect([await atTerminal("unasked"), await atTerminal("agreed", "--yes")]).toEqual([0, 0]);
 });
 
 test("with --json the namespace is marked, and the warning goes to stderr", async () => {
@@ -72,11 +66,9 @@ test("with --json the namespace is marked, and the warning goes to stderr", asyn
   expect(err).toContain("json may hold part of a transaction");
 });
 
-test("an existing namespace keeps its own setting", async () => {
+test("the warning depends on the backup, not on the namespace that takes it", async () => {
   await run("namespace", "create", "without", "--kind", "atomic");
-  const { out, err } = await restore("app", "without");
-  expect(out).toMatch(/may hold part.*\n.*namespace set without --transactions true/);
-  expect([err.includes("downgrades"), await transactionsOf("without")]).toEqual([false, undefined]);
+  expect((await restore("app", "without")).out).toContain("without may hold part");
   await run("namespace", "create", "with", "--kind", "atomic", "--transactions", "true");
   expect((await restore("locks", "with")).out).not.toContain("transaction");
   expect(await transactionsOf("with")).toBe(true);

@@ -171,25 +171,14 @@ describe("gyre namespace", () => {
   describe("--transactions", () => {
     const ENABLE = ["--transactions", "true"];
 
-    test("warns before it enables them, at creation or later, and only then", async () => {
+    test("is accepted with or without --yes, and never asks", async () => {
+      platform.stdinIsTerminal = true;
       expect(await platform.run("namespace", "create", "a", "--kind", "atomic", ...ENABLE)).toBe(0);
-      expect(platform.errText()).toMatch(/^warning: .* cannot be switched off.*\ncreated/);
       await platform.run("namespace", "create", "b", "--kind", "atomic");
-      expect(await settingsOf("b")).not.toHaveProperty("transactions");
-      expect(await platform.run("namespace", "set", "b", ...ENABLE)).toBe(0);
-      expect(platform.outText()).toMatch(/^TRANSACTIONS +true$/m);
-      expect(await platform.run("namespace", "set", "b", ...ENABLE)).toBe(0);
-      expect(platform.errText().match(/warning/g)).toHaveLength(2);
+      expect(await platform.run("namespace", "set", "b", ...ENABLE, "--yes")).toBe(0);
+      expect(platform.errText()).not.toContain("warning");
       for (const name of ["a", "b"])
         expect(await settingsOf(name)).toMatchObject({ transactions: true });
-    });
-
-    test("asks on a terminal, unless --yes", async () => {
-      await platform.run("namespace", "create", "a", "--kind", "atomic");
-      platform.stdinIsTerminal = true;
-      expect(await platform.run("namespace", "set", "a", ...ENABLE)).toBe(1);
-      expect(await settingsOf("a")).not.toHaveProperty("transactions");
-      expect(await platform.run("namespace", "set", "a", ...ENABLE, "--yes")).toBe(0);
     });
 
     test("cannot be switched off, and needs an atomic namespace and upgraded members", async () => {
@@ -213,11 +202,10 @@ describe("gyre namespace", () => {
       expect(await settingsOf("b")).toMatchObject({ defaultTtlSeconds: 0 });
     });
 
-    test("--if-missing fails if the namespace exists without them", async () => {
+    test("--if-missing takes any atomic namespace", async () => {
       const create = ["namespace", "create", "a", "--kind", "atomic", "--if-missing"];
       await platform.run(...create);
-      expect(await platform.run(...create, ...ENABLE)).toBe(1);
-      expect(platform.errText()).toContain("gyre namespace set a --transactions true");
+      expect(await platform.run(...create, ...ENABLE)).toBe(0);
     });
   });
 

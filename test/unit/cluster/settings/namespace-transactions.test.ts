@@ -51,6 +51,17 @@ test("transactions reach every node through a voter, later or at creation, and r
   expect(decodeLayout(encodeLayout(layoutOf(voter)))).toEqual(layoutOf(voter));
 });
 
+test("a burst of first transactions shares one proposal, and a later one makes its own", async () => {
+  const { world, other } = await start();
+  const enable = () => other.cluster.enableTransactions(entryAt(other));
+  const first = enable();
+  expect(enable()).toBe(first);
+  await world.settle(first);
+  const later = enable();
+  expect(later).not.toBe(first);
+  expect(await world.settle(later)).toEqual({ status: "enabled" });
+});
+
 test("only an atomic namespace gets transactions, and not the successor of a deleted one", async () => {
   const { world, voter, other, create, enable } = await start();
   expect(await enable(other, entryAt(other, "default"))).toMatchObject({ status: "invalid" });

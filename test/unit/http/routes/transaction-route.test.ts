@@ -2,18 +2,12 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import { decode, encode } from "@msgpack/msgpack";
 import type { Grant } from "../../../../src/core/access/permit.ts";
-import type { NamespaceEntry } from "../../../../src/core/layout/layout.ts";
 import type {
   TransactOutcome,
   TransactRequest,
 } from "../../../../src/replication/replica/transaction-requests.ts";
 import { addToken, bearer } from "../../../support/access-tokens.ts";
-import {
-  createHttpWorld,
-  type HttpWorld,
-  layoutOf,
-  START_MS,
-} from "../../../support/http-world.ts";
+import { createHttpWorld, type HttpWorld, START_MS } from "../../../support/http-world.ts";
 import { gapsOf } from "../../../support/openapi-check.ts";
 import {
   STUB_REVISION,
@@ -197,11 +191,10 @@ describe("the digest of a transaction", () => {
   });
 });
 
-describe("a namespace without transactions", () => {
+describe("a namespace that is not atomic", () => {
   test.each([
-    ["exact", 400, "gyre namespace set exact --transactions true"],
-    ["default", 400, "--kind atomic --transactions true"],
-    ["nowhere", 404, "gyre namespace create nowhere --kind atomic --transactions true"],
+    ["default", 400, "--kind atomic`"],
+    ["nowhere", 404, "gyre namespace create nowhere --kind atomic`"],
   ])("%s refuses them with the command that helps", async (name, status, command) => {
     const code = status === 400 ? "transactions_disabled" : "namespace_not_found";
     for (const operation of [PUT, { op: "get", key: "k" }]) {
@@ -209,14 +202,42 @@ describe("a namespace without transactions", () => {
       expect(await send([operation], {}, name)).toMatchObject({ status, code, detail });
     }
   });
+});
 
-  test("takes one at once if another node has just enabled them", async () => {
-    const enabled = (entry: NamespaceEntry): NamespaceEntry =>
-      entry.name === "exact" ? { ...entry, transactions: true } : entry;
-    world.onRefresh = () => {
-      world.layout = layoutOf(world.layout?.namespaces.map(enabled) ?? []);
-    };
-    expect(await send([PUT], {}, "exact")).toMatchObject({ status: 200 });
+describe("the first transaction of an atomic namespace", () => {
+  const isRecorded = () =>
+    world.layout?.namespaces.find(({ name }) => name === "exact")?.transactions;
+
+  test.each([PUT, { op: "get", key: "k" }])(
+    "is recorded in the layout before it runs: %j",
+    async (op) => {
+      expect(await send([op], {}, "exact")).toMatchObject({ status: 200 });
+      const reached = op === PUT ? [{ namespace: { name: "exact", transactions: true } }] : [];
+      expect(store.requests).toMatchObject(reached);
+      expect(isRecorded()).toBe(true);
+    },
+  );
+
+  test("needs only the rights for its keys, and changes no layout without them", async () => {
+    const headers = bearer(
+      addToken(world.access, [{ allow: ["write"], namespace: "exact", prefix: "a" }]),
+    );
+    world.access.state = "closed";
+    expect(await send([DELETE], headers, "exact")).toMatchObject({ status: 403 });
+    expect(await send([{ op: "what" }], headers, "exact")).toMatchObject({ status: 400 });
+    expect(isRecorded()).toBeUndefined();
+    expect(await send([PUT], headers, "exact")).toMatchObject({ status: 200 });
+  });
+
+  test("does nothing, and may be retried, if the voters do not record it", async () => {
+    world.tooOld = "They refuse";
+    const detail = expect.stringContaining("They refuse");
+    expect(await send([PUT], {}, "exact")).toMatchObject({
+      status: 503,
+      code: "not_ready",
+      detail,
+    });
+    expect(store.requests).toEqual([]);
   });
 });
 
