@@ -1,5 +1,5 @@
 /** Checks the arguments of a test store. A misspelt option is an error, because the test would check something else. */
-import { cannotUse, wrongType } from "../../src/client/contract/checks.ts";
+import { cannotUse, checkType, wrongType } from "../../src/client/contract/checks.ts";
 import { closestName } from "../../src/config/config-names.ts";
 import type { TestStoreOptions } from "./types.ts";
 
@@ -18,7 +18,8 @@ export function checkOptions(what: string, options: unknown, known: readonly str
 }
 
 export function checkStoreOptions(options: TestStoreOptions): void {
-  checkOptions("createTestStore", options, ["namespaces", "now", "log"]);
+  checkOptions("createTestStore", options, ["namespaces", "now", "requireTokens", "log"]);
+  checkType("requireTokens", options.requireTokens, "boolean");
   const { namespaces = {}, log } = options;
   checkRecord("namespaces", namespaces, 'an object such as { site: { kind: "atomic" } }');
   for (const [name, settings] of Object.entries(namespaces))

@@ -38,8 +38,9 @@ const CONFIG = {
   gossipIntervalMs: 500,
   // A watch starts over, without expiry events, after a third of this. No advance is that long.
   graceMs: 4_000 * 365 * 86_400_000,
-  open: true,
-  loopbackOnly: true,
+  // The store passes a request that needs no token as the host's. All others must have one.
+  open: false,
+  loopbackOnly: false,
   checksHost: true,
 } as const;
 

@@ -61,7 +61,7 @@ export class Network {
       signal.throwIfAborted();
       if (this.#outages.size > 0) throw refusedConnection();
       const mayBeLost = this.#responsesToLose > 0 && (await isWrite(request, pathname));
-      const info = { isHost: true, ...(rawTarget !== undefined && { rawTarget }) };
+      const info = { isDirect: true, ...(rawTarget !== undefined && { rawTarget }) };
       const response = await unlessAborted(Promise.resolve(this.#node(request, info)), signal);
       if (mayBeLost && response.ok && this.#responsesToLose > 0) {
         this.#responsesToLose--;

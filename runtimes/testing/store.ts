@@ -31,6 +31,8 @@ type ConcurrentPut = Parameters<TestStore["putConcurrently"]>;
 export class Store {
   readonly #options: TestStoreOptions;
   readonly #clock: TestClock;
+  /** Not stored in the node, so that it outlasts a reset. */
+  readonly #adminToken = `gyre_test_${crypto.randomUUID()}`;
   readonly #alive = new KeepAlive();
   readonly #time: ClientTime;
   readonly #network: Network;
@@ -55,10 +57,12 @@ export class Store {
     const fetch = this.#withClock(async (input, init) =>
       this.#network.send(localRequest(input, init)),
     );
+    const defaults = this.#options.requireTokens ? { token: this.#adminToken } : {};
     const store: Omit<TestStore, symbol> = {
       url: STORE_URL,
+      adminToken: this.#adminToken,
       fetch,
-      client: (options = {}) => clientOf(fetch, options),
+      client: (options = {}) => clientOf(fetch, options, defaults),
       listen: () =>
         this.#run("listen", async () => {
           this.#listener ??= listenOnLoopback(this.#network);
@@ -125,7 +129,10 @@ export class Store {
 
   readonly #serve: ClientFetch = async (request, info) => {
     await this.#changed;
-    return this.#node === null ? problemResponse(CLOSED) : this.#node.fetch(request, info);
+    if (this.#node === null) return problemResponse(CLOSED);
+    const isAdmin = request.headers.get("authorization") === `Bearer ${this.#adminToken}`;
+    const isHost = info.isHost === true || isAdmin || !this.#options.requireTokens;
+    return this.#node.fetch(request, { ...info, isHost });
   };
 
   #rateLimit(options: NonNullable<Parameters<TestStore["rateLimit"]>[0]>): () => void {
@@ -193,7 +200,7 @@ export class Store {
   }
 }
 
-function clientOf(fetch: TestStore["fetch"], options: object): GyreClient {
+function clientOf(fetch: TestStore["fetch"], options: object, defaults: object = {}): GyreClient {
   if (typeof options !== "object" || options === null)
     throw wrongType("options", options, 'an object such as { namespace: "site" }');
   for (const name of ["endpoints", "fetch"]) {
@@ -202,7 +209,8 @@ function clientOf(fetch: TestStore["fetch"], options: object): GyreClient {
   }
   // A call within the process needs no connection.
   const connections = Number.POSITIVE_INFINITY;
-  return createClient({ connections, ...withInheritedData(options), endpoints: STORE_URL, fetch });
+  const given = { connections, ...defaults, ...withInheritedData(options) };
+  return createClient({ ...given, endpoints: STORE_URL, fetch });
 }
 
 async function createNamespaces(

@@ -12,6 +12,8 @@ export interface TestStoreOptions {
   readonly namespaces?: Readonly<Record<string, TestNamespace>> | undefined;
   /** The store's time at its start, as a Date or in ms since 1970. Default: `Date.now()`. */
   readonly now?: number | Date | undefined;
+  /** Enforces access tokens as a cluster does. `client()` then has `adminToken`, unless its options have `token`. */
+  readonly requireTokens?: boolean | undefined;
   /** Receives the node's log from the level `info` up, for example `console`. Without it the store is silent. */
   readonly log?: TestLog | undefined;
 }
@@ -32,10 +34,9 @@ export type ConcurrentPutOptions = Pick<
 export interface TestStore extends Disposes {
   /** The endpoint that goes with `fetch`. No network can reach it: see `listen`. */
   readonly url: string;
-  /**
-   * Serves the HTTP API, and needs no access token. A client or an adapter that gets it as its option `fetch` also
-   * follows the store's clock.
-   */
+  /** Allows everything, for as long as the store is open. Only a store with `requireTokens` needs it. */
+  readonly adminToken: string;
+  /** Serves the HTTP API. A client or an adapter that gets it as its option `fetch` also follows the store's clock. */
   readonly fetch: (input: string | URL | Request, init?: RequestInit) => Promise<Response>;
   /** A client on the store's fetch and clock. */
   client(options?: Omit<ClientOptions, "endpoints" | "fetch">): GyreClient;
@@ -46,8 +47,8 @@ export interface TestStore extends Disposes {
   /** Moves the time of the node and its clients forward, runs the timers that are due, and lets watches catch up. */
   advance(ms: number): Promise<void>;
   /**
-   * Removes all data, ends all faults, and makes clients forget them. The namespaces of the options, clients, the
-   * listener and the time stay.
+   * Removes all data and tokens, ends all faults, and makes clients forget them. The namespaces of the options,
+   * `adminToken`, clients, the listener and the time stay.
    */
   reset(): Promise<void>;
   /** Releases everything. A second call waits for the first. */

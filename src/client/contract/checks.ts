@@ -30,7 +30,7 @@ export function checkString(name: string, value: unknown): void {
 export function checkType(
   name: string,
   value: unknown,
-  type: "string" | "number" | "function",
+  type: "string" | "number" | "boolean" | "function",
 ): void {
   if (value !== undefined && (typeof value !== type || Number.isNaN(value)))
     throw wrongType(name, value, `a ${type}`);

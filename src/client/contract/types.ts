@@ -4,6 +4,7 @@ import type { CacheMethods } from "./cache-types.ts";
 import type { CallOptions } from "./call-options.ts";
 import type { NamespaceKind } from "./errors.ts";
 import type { ClientWorld, HttpRequest, HttpResponse } from "./http.ts";
+import type { TokenMethods } from "./token-types.ts";
 import type { TransactionMethods } from "./transaction-types.ts";
 import type { GyreValue, PutValue, Readable } from "./value.ts";
 import type { MirrorOptions, OpenMirror, WatchEvent, WatchOptions } from "./watch-types.ts";
@@ -75,7 +76,7 @@ export type Coalescer = (options: never) => unknown;
 /** Opaque: only `createClient` calls it. */
 export type Routing = (options: never) => unknown;
 
-export interface GyreClient extends CacheMethods, TransactionMethods {
+export interface GyreClient extends CacheMethods, TokenMethods, TransactionMethods {
   /** The namespace of calls that name none. */
   readonly namespace: string;
   /** The timeout of calls that name none, in ms. */
@@ -89,6 +90,8 @@ export interface GyreClient extends CacheMethods, TransactionMethods {
    * `policy_fixed` or `settings_differ`.
    */
   ensureNamespace(name: string, options?: NamespaceOptions): Promise<Namespace>;
+  /** Changes the given settings, and keeps the others. Needs the right `admin`. It never creates a namespace. */
+  updateNamespace(name: string, changes: NamespaceChanges): Promise<Namespace>;
   /** A conditional get: `unchanged`, without the value, if the key still has this ETag. */
   get(key: string, options: ConditionalReadOptions): Promise<GetResult | Unchanged>;
   /** Like all methods, rejects with GyreError or GyreConnectionError, and with TypeError for a wrong argument. */
@@ -233,6 +236,12 @@ export interface NamespaceOptions extends Omit<CallOptions, "namespace"> {
   /** Logs the key and the token's id of each write. */
   readonly auditWrites?: boolean | undefined;
 }
+
+/** The settings that can change after a namespace was created. */
+export type NamespaceChanges = Omit<
+  NamespaceOptions,
+  "kind" | "windowSeconds" | "partitionKey" | "transactions" | "policy"
+>;
 
 /** A namespace with the settings that are in effect. */
 export interface Namespace {

@@ -24,6 +24,7 @@ import {
   TOUCH_OPTIONS,
   WRITE_OPTIONS,
 } from "../contract/option-names.ts";
+import type { CreatedToken, RevokedToken, TokenOptions } from "../contract/token-types.ts";
 import type {
   Entries,
   Transaction,
@@ -54,6 +55,7 @@ import type {
   ListPageOptions,
   ListValuesOptions,
   Namespace,
+  NamespaceChanges,
   NamespaceOptions,
   PutOptions,
   PutValue,
@@ -110,9 +112,10 @@ import type { Defaults } from "./defaults.ts";
 import { getAndTouch } from "./get-and-touch.ts";
 import { getMany } from "./get-many.ts";
 import { valuePage } from "./list-values.ts";
-import { inNamespace, makeNamespace } from "./namespaces.ts";
+import { changeNamespace, inNamespace, makeNamespace } from "./namespaces.ts";
 import { listKeys, listRequest, withPageSize } from "./pages.ts";
 import { countKeys, deleteRange } from "./prefix.ts";
+import { createToken, revokeToken } from "./tokens.ts";
 import { transact } from "./transact.ts";
 import { TransactionBuilder } from "./transaction-builder.ts";
 import { commit, readTogether } from "./transaction-requests.ts";
@@ -188,6 +191,18 @@ export class Client implements GyreClient {
 
   ensureNamespace(name: string, options: NamespaceOptions = {}): Promise<Namespace> {
     return makeNamespace(this.#defaults.pacer, name, options, true);
+  }
+
+  updateNamespace(name: string, changes: NamespaceChanges): Promise<Namespace> {
+    return changeNamespace(this.#requester, name, changes, this.#defaults.pacer);
+  }
+
+  createToken(options: TokenOptions): Promise<CreatedToken> {
+    return createToken(this.#requester, options);
+  }
+
+  revokeToken(id: string, options: Omit<CallOptions, "namespace"> = {}): Promise<RevokedToken> {
+    return revokeToken(this.#requester, id, options);
   }
 
   get(key: string, options: ConditionalReadOptions): Promise<GetResult | Unchanged>;

@@ -1,4 +1,4 @@
-/** Looks up and creates namespaces. */
+/** Looks up, creates and changes namespaces. */
 
 import { checkString, fieldsOf } from "../contract/checks.ts";
 import {
@@ -9,11 +9,13 @@ import {
   ownError,
 } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
+import { toJson } from "../contract/json.ts";
 import { refuseUnknown } from "../contract/known-options.ts";
 import { NAMESPACE_OPTIONS } from "../contract/option-names.ts";
 import type {
   CallOptions,
   Namespace,
+  NamespaceChanges,
   NamespaceOptions,
   PartitionKeyRule,
 } from "../contract/types.ts";
@@ -102,7 +104,7 @@ export async function makeNamespace(
       method: "PUT",
       target: namespacePath("namespaces", name),
       headers: { [CONTENT_TYPE]: JSON_TYPE, "if-none-match": "*" },
-      body: JSON.stringify({ ...given, kind }),
+      body: toJson("the settings", { ...given, kind }),
       repeatable: true,
       accept: [200, 201, 403, 412],
       ...call(),
@@ -145,6 +147,34 @@ export async function makeNamespace(
     await sender.pause(looks, signal);
     found = await look();
   }
+}
+
+/** The node refuses a change of what is fixed at creation, and says what the namespace has. */
+export async function changeNamespace(
+  sender: Requester,
+  name: string,
+  changes: NamespaceChanges,
+  pacer: Pacer,
+): Promise<Namespace> {
+  checkString("a namespace", name);
+  fieldsOf(changes, "{ bytesMax: 1_000_000 }");
+  refuseUnknown("updateNamespace", changes, NAMESPACE_OPTIONS);
+  const { timeoutMs, signal, ...settings } = withInherited(changes);
+  const body = toJson("the settings", settings);
+  const leftMs = pacer.countdown(timeoutMs);
+  // A PUT creates a missing namespace, and nodes of 0.8.0 do so despite If-Match.
+  await fetchNamespace(sender, name, { timeoutMs: leftMs(), signal });
+  const response = await sender.send({
+    method: "PUT",
+    target: namespacePath("namespaces", name),
+    headers: { [CONTENT_TYPE]: JSON_TYPE, "if-match": "*" },
+    body,
+    repeatable: true,
+    accept: [200],
+    timeoutMs: leftMs(),
+    signal,
+  });
+  return readSuccess(response, readNamespace);
 }
 
 /** The first difference in what a namespace has from the moment of its creation. */

@@ -93,7 +93,7 @@ export const NAMESPACE_ROUTES: readonly Route[] = [
       tag: "Namespaces",
       summary: "Create a namespace, or change its settings",
       description:
-        "Settings missing from the body are unchanged. The placement policy, the kind and the window are fixed at creation. With `If-None-Match: *`, an existing namespace is left as it is.",
+        "Settings missing from the body are unchanged. The placement policy, the kind and the window are fixed at creation. With `If-None-Match: *`, an existing namespace is left as it is. With `If-Match: *`, a missing one is not created.",
       parameters: ["ns", "restoreId"],
       body: json("NamespaceSettings"),
       responses: {
@@ -158,7 +158,10 @@ async function get(
   return respond(req, 200, headers, `${JSON.stringify(namespaceJson(document, view))}\n`);
 }
 
-/** Creates the namespace, or changes only the settings that the body names. `If-None-Match: *` only creates. */
+/**
+ * Creates the namespace, or changes only the settings that the body names. `If-None-Match: *` only creates,
+ * and `If-Match: *` only changes.
+ */
 async function put(
   deps: HttpDeps,
   req: HttpRequest,
@@ -187,7 +190,8 @@ async function put(
   const existing = document.namespaces.find((entry) => entry.name === name);
   const restore = restoreChangeOf(deps, permit, restoring);
   if (origin !== undefined) checkOrigin(deps, origin);
-  if (existing === undefined && restoring === false) throw namespaceNotFound(name);
+  const mustExist = restoring === false || req.headers.get("if-match") === "*";
+  if (existing === undefined && mustExist) throw namespaceNotFound(name);
   const present = existing === undefined ? {} : deps.settings.get(existing.id);
   if (existing === undefined) steps.note.action = "namespace.create";
   else

@@ -67,6 +67,7 @@ const WITH_BODY: Record<string, Write> = {
   getAndTouch: (client, key) => client.getAndTouch(key, { ttl: 60 }),
   createNamespace: (client, key) => client.createNamespace(key),
   ensureNamespace: (client, key) => client.ensureNamespace(key),
+  updateNamespace: (client) => client.updateNamespace("default", { auditWrites: false }),
   "a local limiter": (client, key) =>
     createRateLimiter(client, {
       algorithm: "local",
