@@ -23,6 +23,8 @@ export interface Destination extends Pick<Namespace, "id" | "name"> {
   readonly kind: Namespace["kind"];
   /** Keys that do not begin with it are skipped. */
   readonly prefix: string;
+  /** Keys that have a value are skipped too. */
+  readonly onlyMissing: boolean;
 }
 /** By the id of the backup's namespace. Entries of other namespaces are skipped. */
 export type Destinations = ReadonlyMap<number, Destination>;

@@ -54,7 +54,7 @@ export interface CheckOptions {
 
 interface Finding {
   readonly item: Item;
-  readonly status: "missing" | "changed" | "withSiblings";
+  readonly status: "missing" | "changed" | "withSiblings" | "kept";
   readonly note: string;
 }
 
@@ -161,6 +161,11 @@ function compare(
   const is = numberIn(present[0]);
   const hasNumbers = into.kind !== undefined && was !== null && is !== null;
   const numbers = hasNumbers ? `. The backup has ${was}, and the key now ${is}` : "";
+  if (into.onlyMissing) {
+    // Another value is expected here. Only a lower number is worth a line: a sequence may have begun again.
+    const note = `its number is lower than it was${numbers}`;
+    return hasNumbers && is < was ? { status: "kept", note } : null;
+  }
   if (isRestarted) {
     const note = `a client wrote it first, so numbers may have been handed out twice${numbers}`;
     return { status: "changed", note };
@@ -187,12 +192,13 @@ async function report(
   checked: Checked,
   { item: { into, entry }, status, note }: Finding,
 ): Promise<void> {
+  const key = `${terminalName(JSON.stringify(entry.key))} in ${into.name}`;
+  if (status === "kept") return await platform.stderr.write(`kept ${key}: ${note}\n`);
   checked[status] += 1;
   const isRestored = status === "withSiblings";
   if (!isRestored) {
     const { keys = 0, bytes = 0 } = checked.notRestored.get(into.name) ?? {};
     checked.notRestored.set(into.name, { keys: keys + 1, bytes: bytes + valueBytesOfEntry(entry) });
   }
-  const key = `${terminalName(JSON.stringify(entry.key))} in ${into.name}`;
   await platform.stderr.write(`${isRestored ? "restored" : "not restored"} ${key}: ${note}\n`);
 }

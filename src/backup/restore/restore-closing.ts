@@ -42,7 +42,9 @@ export class Closing {
       if (restore === own) this.#closed.add(name);
       else if (restore !== undefined && isNeeded) throw closedByAnother(name);
     }
-    const whole = planned.filter(({ name, prefix }) => prefix === "" && !passed.includes(name));
+    const whole = planned.filter(
+      ({ name, prefix, onlyMissing }) => prefix === "" && !onlyMissing && !passed.includes(name),
+    );
     const wanted = flags["serve-meanwhile"] === true ? [] : whole;
     const canClose = target.restoring !== undefined;
     if (!canClose) this.#refuseIfInUse(wanted);

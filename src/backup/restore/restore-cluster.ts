@@ -4,6 +4,7 @@ import { GyreError } from "../../client/contract/errors.ts";
 import { counted } from "../../core/base/counted.ts";
 import { CliError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";
+import type { Totals } from "../cluster/backup-files.ts";
 import {
   type Catalog,
   inSession,
@@ -36,6 +37,8 @@ export interface RestoreFlags extends AccessFlags, ScopeFlags, ClosingFlags {
 export interface Restored {
   readonly planned: readonly Planned[];
   readonly checked: Checked;
+  /** With `--only-missing`: the backup's keys that had a value. */
+  readonly kept: Totals | undefined;
   readonly tokens: readonly ListedToken[];
   readonly grants: readonly RestoredGrants[];
   /** The catalog of the cluster that was restored into. */
@@ -133,7 +136,7 @@ async function run(
   await session.joinRestore(journal.state.id);
   const closing = new Closing(session, journal, target, unchecked, flags);
   if (isBegun) refuseRenewed(journal, target);
-  else
+  else if (flags["only-missing"] !== true)
     await refuseUnlessEmpty(session, target.namespaces, unchecked, flags.namespace === undefined);
   await access.refuseOpening(target);
   const manifest = await checkBackup(session, backup, flags);
@@ -153,7 +156,7 @@ async function run(
   const tokens = withTokens ? await loadTokens(session, backup.tokens) : [];
   // With its journal, the same command loads the missing keys again.
   if (checked.missing === 0 && closing.isOver) await journal.remove();
-  return { planned, checked, tokens, grants, target };
+  return { planned, checked, kept: journal.state.kept, tokens, grants, target };
 }
 
 /** A run that has passed the checks before the first write. */
@@ -192,9 +195,9 @@ async function restoreKeys(work: Work): Promise<Checked> {
   const servers = await RestoreServers.open(session, target.clusterId);
   const { state } = journal;
   const destinations = new Map(
-    planned.map(({ name, prefix, source: { namespace } }) => [
+    planned.map(({ name, prefix, onlyMissing, source: { namespace } }) => [
       namespace.id,
-      { id: state.namespaces[name] ?? 0, name, kind: namespace.kind, prefix },
+      { id: state.namespaces[name] ?? 0, name, kind: namespace.kind, prefix, onlyMissing },
     ]),
   );
   const confirmNamespaces = async (): Promise<void> => {
@@ -258,7 +261,7 @@ async function createNamespaces(work: Work): Promise<void> {
 }
 
 /** None with `--prefix`: a run that resumes cannot tell a namespace that it has created from one that is in use. */
-function lastSettingsOf({ prefix, source: { namespace } }: Planned): object {
-  if (prefix !== "") return {};
+function lastSettingsOf({ prefix, onlyMissing, source: { namespace } }: Planned): object {
+  if (prefix !== "" || onlyMissing) return {};
   return Object.fromEntries(Object.entries(namespace).filter(([name]) => name in LAST_SETTINGS));
 }

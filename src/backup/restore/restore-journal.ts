@@ -21,6 +21,8 @@ const JOURNAL = z.strictObject({
   sentBytes: z.int().min(0).optional(),
   /** The sequences that a client had begun again before they were sent. */
   restarted: z.array(z.string()).optional(),
+  /** With `--only-missing`: the keys before `bytes` that had a value, and their bytes in the backup. */
+  kept: z.strictObject({ keys: z.int().min(0), bytes: z.int().min(0) }).optional(),
   /** The namespaces that have passed the check while they were closed. They are not closed again. */
   passed: z.array(z.string()).optional(),
 });
@@ -55,7 +57,7 @@ export async function openRestoreJournal(
   const found = ifBegun(stored);
   if (found !== undefined && found.subject !== subject) {
     throw usageError(
-      `${path} belongs to a restore of another backup, namespace or prefix: ${ADVICE}`,
+      `${path} belongs to a restore of another backup, namespace or prefix, or differs in --only-missing: ${ADVICE}`,
     );
   }
   // A run that ended before it had created all its namespaces may have closed some under its id.

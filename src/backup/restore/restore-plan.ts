@@ -10,6 +10,7 @@ import type { Manifest, Namespace } from "../cluster/backup-files.ts";
 import type { Catalog } from "../cluster/backup-session.ts";
 
 export interface PlanFlags {
+  readonly "only-missing"?: boolean | undefined;
   readonly namespace?: string | undefined;
   readonly prefix?: string | undefined;
   readonly into?: string | undefined;
@@ -30,6 +31,8 @@ export interface Planned {
   readonly prefix: string;
   /** Some keys come back into a namespace that is in use, so it is left as it is. */
   readonly keepsSettings: boolean;
+  /** A key that has a value is left as it is. */
+  readonly onlyMissing: boolean;
 }
 
 /** Why a namespace cannot be restored as asked. */
@@ -53,11 +56,17 @@ export function planRestore(manifest: Manifest, target: Catalog, flags: PlanFlag
           "Nothing was restored. Restore under another name with --into",
       );
     }
+    const onlyMissing = flags["only-missing"] === true;
+    if (onlyMissing && existing === undefined) {
+      throw new CliError(
+        `This cluster has no namespace ${name}. Nothing was restored. To restore it, leave out --only-missing`,
+      );
+    }
     const given = mapped.get(source.namespace.policy);
     const policy = existing?.policy ?? given ?? unmapped(source.namespace, target);
     const placement = placementOf(policy, target);
     const { prefix = "" } = flags;
-    const keepsSettings = prefix !== "" && existing !== undefined;
+    const keepsSettings = (prefix !== "" || onlyMissing) && existing !== undefined;
     const { partitionKey, transactions } = existing ?? source.namespace;
     const one = {
       name,
@@ -68,6 +77,7 @@ export function planRestore(manifest: Manifest, target: Catalog, flags: PlanFlag
       transactions,
       prefix,
       keepsSettings,
+      onlyMissing,
     };
     // A cluster never reuses an id, so a namespace that was created again under its name is another one.
     const isOrigin = manifest.cluster === target.clusterId && existing?.id === source.namespace.id;

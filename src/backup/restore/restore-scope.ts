@@ -1,4 +1,7 @@
-/** Which keys a restore loads: all, a namespace, or a prefix. The backup must have them, and the cluster none. */
+/**
+ * Which keys a restore loads: all, a namespace, or a prefix. The backup must have them, and the cluster none,
+ * unless it is to get only those that it lacks.
+ */
 import { pagesOf } from "../../client/operations/pages.ts";
 import { isKeyTooLong } from "../../core/base/key-rules.ts";
 import { KEY_BYTES_MAX } from "../../core/base/limits.ts";
@@ -22,7 +25,11 @@ export function checkScope({
   prefix,
   "with-tokens": withTokens,
   "reinstate-grants": reinstates,
+  "only-missing": onlyMissing,
 }: ScopeFlags): void {
+  if (onlyMissing === true && namespace === undefined) {
+    throw usageError("--only-missing needs --namespace: it adds keys to one namespace in use");
+  }
   if (into !== undefined && namespace === undefined) {
     throw usageError("--into needs --namespace: it gives one namespace another name");
   }
@@ -45,7 +52,9 @@ export function checkScope({
 }
 
 /** The flags that say which keys go where. Without `--prefix`, it is what the journals of earlier versions have. */
-export function scopeOf({ namespace, into, prefix }: PlanFlags): readonly (string | undefined)[] {
+export function scopeOf(flags: PlanFlags): readonly (string | undefined)[] {
+  const { namespace, into, prefix } = flags;
+  if (flags["only-missing"] === true) return [namespace, into, prefix, "--only-missing"];
   return prefix === undefined ? [namespace, into] : [namespace, into, prefix];
 }
 
@@ -101,16 +110,14 @@ export async function refuseUnlessEmpty(
     )) {
       if (page.keys.length === 0) continue;
       throw new NotEmptyError(
-        `The namespace ${name} of this cluster holds keys${withPrefix(prefix)}. Nothing was restored. ${wayOut(isWhole, prefix)}`,
+        `The namespace ${name} of this cluster holds keys${withPrefix(prefix)}. Nothing was restored. ${wayOut(isWhole)}`,
       );
     }
   }
 }
 
-function wayOut(isWhole: boolean, prefix: string): string {
+function wayOut(isWhole: boolean): string {
   if (isWhole)
     return "Restore into an empty cluster, one namespace at a time with --namespace (and --into for another name), or the access tokens alone with --only-tokens";
-  if (prefix !== "")
-    return "Restore into another namespace with --into, or `gyre verify` the backup and delete these keys first";
-  return "Restore under another name with --into. To restore in its place, `gyre verify` the backup before you delete these keys";
+  return "To keep them and restore the others, add --only-missing. Or restore under another name with --into. To restore in their place, `gyre verify` the backup before you delete these keys";
 }

@@ -46,7 +46,8 @@ function isSequence({ into, entry, values }: Item, nowMs: number): boolean {
   const isLive = entry.siblings.every(
     ({ expiresAtMs }) => expiresAtMs === 0 || expiresAtMs > nowMs,
   );
-  return into.kind === "atomic" && isLive && numberIn(values[0]) !== null;
+  // Where keys are kept, a lower number may be newer than the backup's, as that of a stock is.
+  return into.kind === "atomic" && !into.onlyMissing && isLive && numberIn(values[0]) !== null;
 }
 
 /** Null unless the value is a positive safe integer. */

@@ -19,7 +19,7 @@ export async function summarize(
   platform: Platform,
   backup: Backup,
   flags: { readonly json?: boolean | undefined; readonly namespace?: string | undefined },
-  { planned, checked, tokens, grants, target }: Restored,
+  { planned, checked, kept, tokens, grants, target }: Restored,
 ): Promise<void> {
   const { notRestored, ...counts } = checked;
   const namespaces = planned.map(({ name, placement, partitionKey, transactions, source }) => {
@@ -30,8 +30,8 @@ export async function summarize(
       partitionKey,
       transactions,
       mayHoldPartialTransactions: source.namespace.transactions,
-      keys: source.keys - keys,
-      bytes: source.bytes - bytes,
+      keys: Math.max(0, source.keys - keys - (kept?.keys ?? 0)),
+      bytes: Math.max(0, source.bytes - bytes - (kept?.bytes ?? 0)),
     };
   });
   const totals = totalsOf(namespaces);
@@ -42,6 +42,7 @@ export async function summarize(
     return await printJson(platform, {
       ...totals,
       ...counts,
+      ...(planned[0]?.onlyMissing && { kept: kept?.keys ?? 0 }),
       namespaces,
       tokens,
       ...(grants.length > 0 && { grants }),
@@ -59,6 +60,8 @@ export async function summarize(
   let text = `Restored ${counted(totals.keys, "key")}${withPrefix}, ${humanBytes(totals.bytes)} of values\n`;
   text += table(["NAMESPACE", "COPIES", "KEYS", "VALUES"], rows);
   text += planned.map(describeConversion).join("") + planned.map(describeProtection).join("");
+  if (kept !== undefined)
+    text += `Kept as they are: ${counted(kept.keys, "key")} that had a value.\n`;
   text += describeChecked(checked) + describeGaps(backup.manifest) + ofTransactions;
   const machines = target.machineRegions.length;
   if (planned.some(({ placement }) => "n" in placement && placement.n > machines)) {

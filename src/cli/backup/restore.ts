@@ -41,13 +41,13 @@ const CLUSTER_ARGS = {
     description: "Restore only this namespace",
   },
   prefix: {
-    ...valueFlag(
-      "TEXT",
-      "With --namespace: restore only the keys with this prefix, of which it must hold none",
-    ),
+    ...valueFlag("TEXT", "With --namespace: restore only the keys with this prefix"),
     ifEmpty: "For the whole namespace, leave the flag out",
   },
   ...PARTIAL_PREFIX_ARG,
+  "only-missing": booleanFlag(
+    "With --namespace: keep the keys that have a value, and restore the others",
+  ),
   into: valueFlag("NAME", "With --namespace: its name in the cluster"),
   "map-policy": valueFlag(
     "OLD:NEW",
@@ -81,6 +81,7 @@ const CLUSTER_ARGS = {
 const KEY_FLAGS = [
   "namespace",
   "prefix",
+  "only-missing",
   "into",
   "map-policy",
   "serve-meanwhile",
@@ -98,7 +99,7 @@ export function restoreCommand(platform: Platform): Command {
     examples: [
       "gyre restore /mnt/backups/monday --namespace default --into monday",
       "gyre restore s3://backups/gyre --at 2026-03-01T09:00Z --identity-file key.txt",
-      "gyre restore s3://backups/gyre --namespace shop --prefix user:42:",
+      "gyre restore s3://backups/gyre --namespace shop --prefix user:42: --only-missing",
     ],
     args: {
       backup: {

@@ -20,7 +20,9 @@ export function clusterTransactionsNote(
   const concerned = planned.filter(({ source }) => source.namespace.transactions === true);
   if (concerned.length === 0) return "";
   const names = concerned.map(({ name }) => name).join(", ");
-  const lacksKeys = concerned.some(({ name, prefix }) => prefix !== "" || notRestored.has(name));
+  const lacksKeys = concerned.some(
+    ({ name, prefix, onlyMissing }) => prefix !== "" || onlyMissing || notRestored.has(name),
+  );
   const affected =
     lacksKeys || manifest.gaps.length > 0
       ? "Not all keys were restored, so any transaction may be incomplete."

@@ -45,6 +45,7 @@ const INPUT_ARGS = {
 const ARGS = {
   ...INPUT_ARGS,
   ...allowLossArg(IMPORT_LOSSES),
+  "if-absent": booleanFlag("Keep the keys that have a value, instead of overwriting them"),
   "dry-run": booleanFlag("Validate the input, store nothing"),
   resume: valueFlag("FILE", "Journal file: skip the items that it records as acknowledged"),
   concurrency: valueFlag("N", "Batches in flight (default: 8)"),

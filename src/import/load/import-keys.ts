@@ -1,6 +1,7 @@
 /** An import from start to end: opens the input and the journal, stores the items, and reads a sample back. */
 
 import { counted } from "../../core/base/counted.ts";
+import { usageError } from "../../program/platform/errors.ts";
 import { checkPath } from "../../program/platform/paths.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { createBackoff } from "../../program/remote/backoff.ts";
@@ -30,6 +31,7 @@ import { notingRepeats } from "./seen-keys.ts";
 
 interface ImportFlags extends InputFlags, BulkFlags {
   readonly "dry-run": boolean | undefined;
+  readonly "if-absent": boolean | undefined;
   readonly concurrency: string | undefined;
   readonly "batch-items": string | undefined;
 }
@@ -37,18 +39,29 @@ interface ImportFlags extends InputFlags, BulkFlags {
 interface Settings
   extends Pick<
     ImportOptions,
-    "client" | "batchOptions" | "batchItems" | "concurrency" | "retryBudgetMs"
+    "client" | "batchOptions" | "ifAbsent" | "batchItems" | "concurrency" | "retryBudgetMs"
   > {
   readonly isDryRun: boolean;
 }
 
 /** @throws CliError (usage) */
 async function readSettings(platform: Platform, flags: ImportFlags): Promise<Settings> {
+  const ifAbsent = flags["if-absent"] === true;
+  const { consistency } = flags;
+  if (ifAbsent && (consistency === "one" || consistency === "local-quorum")) {
+    throw usageError(
+      `--if-absent does not go with --consistency ${consistency}, which could overlook a value`,
+    );
+  }
   return {
     isDryRun: flags["dry-run"] === true,
     // The engine retries only the failed items, not the whole batch.
     client: await connect(platform, flags, { retries: 1 }),
-    batchOptions: { consistency: flags.consistency },
+    // The namespace's default level, or a fallback, could overlook a value too.
+    batchOptions: ifAbsent
+      ? { consistency: consistency ?? "quorum", sloppy: false }
+      : { consistency },
+    ifAbsent,
     batchItems: parseCount("--batch-items", flags["batch-items"], 1, 1000) ?? 500,
     concurrency: parseCount("--concurrency", flags.concurrency, 1, 256) ?? 8,
     retryBudgetMs: retryBudgetMsOf(flags),
@@ -212,7 +225,7 @@ async function checkOnly(
   input: Input,
   { faults, progress, isStopped }: Reporting,
 ): Promise<ImportCounts> {
-  const counts: ImportCounts = { imported: 0, resumed: 0, expired: 0, failed: 0 };
+  const counts: ImportCounts = { imported: 0, resumed: 0, kept: 0, expired: 0, failed: 0 };
   for await (const parsed of input.items) {
     if (isStopped()) break;
     progress.update(input.done(), `${input.read.items} checked`);

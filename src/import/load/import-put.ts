@@ -13,6 +13,13 @@ const WHOLE_BATCH: ReadonlySet<string> = new Set(["namespace_not_found", "route_
 
 export type Outcome = Pick<BatchResult, "status" | "error">;
 
+export interface PutsOptions extends BatchOptions {
+  /** A key that has a value keeps it, and its item gets 412. */
+  readonly ifAbsent: boolean;
+}
+
+type Condition = { readonly ifNoneMatch?: "*" };
+
 export function isLong({ value }: BulkItem): boolean {
   return value.length > LONG_CHARS;
 }
@@ -21,18 +28,21 @@ export function isLong({ value }: BulkItem): boolean {
 export async function putItems(
   client: GyreClient,
   items: readonly BulkItem[],
-  options: BatchOptions,
+  { ifAbsent, ...options }: PutsOptions,
 ): Promise<readonly Outcome[]> {
+  const condition: Condition = ifAbsent ? { ifNoneMatch: "*" } : {};
   const [first] = items;
-  if (first !== undefined && isLong(first)) return [await putLong(client, first, options)];
-  return await client.batch(items.map(toOperation), options);
+  if (first !== undefined && isLong(first))
+    return [await putLong(client, first, { ...options, ...condition })];
+  const operations = items.map((item) => toOperation(item, condition));
+  return await client.batch(operations, options);
 }
 
 /** Sends a large value as raw bytes. A batch would hold two more copies of it in memory. */
 async function putLong(
   client: GyreClient,
   { key, value, expires, ttl, metadata, contentType }: BulkItem,
-  options: BatchOptions,
+  options: BatchOptions & Condition,
 ): Promise<Outcome> {
   const lifetime = expires === undefined ? { ttl: ttl ?? 0 } : { expires };
   try {
@@ -45,11 +55,12 @@ async function putLong(
   }
 }
 
-function toOperation(item: BulkItem): BatchOperation {
+function toOperation(item: BulkItem, condition: Condition): BatchOperation {
   return {
     op: "put",
     key: item.key,
     value: item.value,
+    ...condition,
     // An item without expiry overrides the namespace's default TTL, because that is how permanent keys are exported.
     ...(item.expires === undefined ? { ttl: item.ttl ?? 0 } : { expires: item.expires }),
     ...(item.metadata === undefined ? {} : { metadata: item.metadata }),

@@ -13,6 +13,7 @@ const KEY_CHARS_SHOWN_MAX = 512;
 export function note(counts: ImportCounts): string {
   const parts = [`${counts.imported} imported`];
   if (counts.resumed > 0) parts.push(`${counts.resumed} before`);
+  if (counts.kept > 0) parts.push(`${counts.kept} present already`);
   if (counts.expired > 0) parts.push(`${counts.expired} expired`);
   if (counts.failed > 0) parts.push(`${counts.failed} failed`);
   return parts.join(", ");

@@ -28,6 +28,7 @@ export interface ImportOptions extends CheckOptions {
   readonly journal: ImportJournal;
   /** Receives the acknowledged items. */
   readonly sample: KeySample;
+  readonly ifAbsent: boolean;
   readonly batchItems: number;
   readonly concurrency: number;
   readonly onFault: (fault: ItemFault, cause: FaultCause) => void;
@@ -39,6 +40,8 @@ export interface ImportCounts {
   imported: number;
   /** Stored by an earlier import, according to the journal or the store. */
   resumed: number;
+  /** Not stored because of `--if-absent`: their keys had a value. */
+  kept: number;
   /** Expired before they could be stored. */
   expired: number;
   /** Malformed, refused, or not acknowledged in time. */
@@ -70,7 +73,7 @@ class ImportRun {
   readonly #world: World;
   readonly #options: ImportOptions;
   readonly #throttle: OverloadThrottle;
-  readonly #counts: ImportCounts = { imported: 0, resumed: 0, expired: 0, failed: 0 };
+  readonly #counts: ImportCounts = { imported: 0, resumed: 0, kept: 0, expired: 0, failed: 0 };
   readonly #inFlight = new Set<Promise<void>>();
   /** Items with an attempt of unknown outcome, about which the refusal of a retry says nothing. */
   readonly #uncertain = new WeakSet<BulkItem>();
@@ -200,6 +203,7 @@ class ImportRun {
 
   async #send(batch: readonly BulkItem[]): Promise<void> {
     const acknowledged: BulkItem[] = [];
+    const kept: BulkItem[] = [];
     const sentMs = this.#world.clock.wallMs();
     let stored: ReadonlySet<BulkItem> = new Set();
     try {
@@ -207,7 +211,7 @@ class ImportRun {
       let open: readonly BulkItem[] = batch.filter((item) => !stored.has(item));
       const backoff = createBackoff(this.#world, this.#options.retryBudgetMs, this.#throttle);
       while (open.length > 0) {
-        const outcome = await this.#attempt(open, acknowledged);
+        const outcome = await this.#attempt(open, acknowledged, kept);
         open = outcome.again;
         if (open.length === 0) break;
         const mayTryAgain = !this.#options.isStopped() && (await backoff.pause(outcome.failure));
@@ -219,7 +223,8 @@ class ImportRun {
       for (const item of acknowledged) this.#options.sample.add(item, sentMs);
       this.#counts.imported += acknowledged.length;
       this.#counts.resumed += stored.size;
-      await this.#settle(batch, [...stored, ...acknowledged]);
+      this.#counts.kept += kept.length;
+      await this.#settle(batch, [...stored, ...acknowledged, ...kept]);
     }
   }
 
@@ -230,9 +235,13 @@ class ImportRun {
   }
 
   /** Retrying a put with an unknown outcome is safe: either attempt writes the same bytes to the same key. */
-  async #attempt(items: readonly BulkItem[], acknowledged: BulkItem[]): Promise<Attempt> {
-    const { client, guard, batchOptions } = this.#options;
-    const options = { timeoutMs: BATCH_TIMEOUT_MS, ...batchOptions };
+  async #attempt(
+    items: readonly BulkItem[],
+    acknowledged: BulkItem[],
+    kept: BulkItem[],
+  ): Promise<Attempt> {
+    const { client, guard, batchOptions, ifAbsent } = this.#options;
+    const options = { timeoutMs: BATCH_TIMEOUT_MS, ...batchOptions, ifAbsent };
     let results: readonly Outcome[];
     try {
       results = await this.#throttle.run(() =>
@@ -250,6 +259,7 @@ class ImportRun {
       if (result?.error?.["indeterminate"] === true) this.#uncertain.add(item);
       if (result !== undefined && result.status >= 200 && result.status < 300)
         acknowledged.push(item);
+      else if (result?.status === 412) kept.push(item);
       else if (result === undefined || isTransient(result.status)) {
         again.push(item);
         reason = describe(result);
@@ -264,7 +274,7 @@ class ImportRun {
     return { again, reason, failure: results };
   }
 
-  /** `done`: the items of the batch that are now in the store. */
+  /** `done`: the items of the batch whose keys are now in the store. */
   async #settle(batch: readonly BulkItem[], done: readonly BulkItem[]): Promise<void> {
     for (const item of batch) this.#keysInFlight.delete(item.key);
     const voided: BulkItem[] = [];

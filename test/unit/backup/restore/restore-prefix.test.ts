@@ -116,6 +116,55 @@ describe.each(["points", "single"])("a prefix of the backup %s", (place) => {
   });
 });
 
+describe("--only-missing", () => {
+  const restore = (name: string) => ["restore", "points", "-n", name, "--only-missing"];
+
+  test.each(NAMES)("brings back what the %s namespace lacks, and keeps the rest", async (name) => {
+    await lose(name);
+    await raise(name, "é:1:b", 0, 1);
+    const before = await settingsOf(name);
+    const run = await succeeds(machine(), ...restore(name), "--prefix", PREFIX, "--json");
+    expect(JSON.parse(run.outText())).toMatchObject({ keys: 1, kept: 1, changed: 0, missing: 0 });
+    expect(await valuesIn(name)).toEqual(["1", "1", "1", "3"]);
+    const siblings = await cluster.fetch(`${pathOf(name, "é:1:b")}?conflict=siblings`);
+    expect(siblings.status).toBe(200);
+    const isNumber = name === "atomic" || name === "counters";
+    expect(run.errText().includes("The backup has 2, and the key now 1")).toBe(isNumber);
+    expect(await settingsOf(name)).toEqual(before);
+  });
+
+  test("without a prefix leaves the namespace open, with its settings", async () => {
+    await configure("plain", { protected: false, bytesMax: 1e9 });
+    await lose("plain");
+    const before = await settingsOf("plain");
+    const statuses = new Set<number>();
+    const run = machine(async (request) => {
+      statuses.add((await cluster.fetch(pathOf("plain", "é:2:a"))).status);
+      return await cluster.server(request);
+    });
+    await succeeds(run, ...restore("plain"));
+    expect(run.outText()).toContain("Kept as they are: 2 keys");
+    expect(await valuesIn("plain")).toEqual(["1", "2", "1", "3"]);
+    expect([...statuses]).toEqual([200]);
+    expect(await settingsOf("plain")).toEqual(before);
+  });
+
+  test.each(["plain", "atomic"])("keeps a write to %s just before the load", async (name) => {
+    await lose(name);
+    const run = machine(async (request) => {
+      if (request.target.includes("restore=")) await raise(name, "é:1:b", 0, 7);
+      return await cluster.server(request);
+    });
+    await succeeds(run, ...restore(name));
+    expect(await valuesIn(name)).toEqual(["1", "7", "1", "3"]);
+  });
+
+  test("needs a namespace that exists", async () => {
+    await refused(2, "needs --namespace", ["restore", "points", "--only-missing"]);
+    await refused(1, "leave out --only-missing", [...restore("plain"), "--into", "never"]);
+  });
+});
+
 test.each([
   [["--prefix", "a:"], "--prefix needs --namespace"],
   [["-n", "plain", "--prefix", ""], "--prefix"],
