@@ -9,7 +9,7 @@ const PAUSE_FACTOR = 4;
 const SLOW_FAILURE_MS = 250;
 
 /** A wrong argument, token, namespace or kind of namespace. Going on would hide it for ever. */
-const MISTAKES = [400, 401, 403, 404, 405];
+const MISTAKES = [400, 401, 403, 404, 405, 414];
 
 interface Health {
   respondedMs: number;

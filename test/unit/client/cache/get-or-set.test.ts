@@ -355,6 +355,11 @@ describe("a mistake is thrown", () => {
     expect(client.sent).toEqual([]);
   });
 
+  claim("for a key that is too long", async (key) => {
+    const call = cluster.client().getOrSet(key.padEnd(513, "x"), () => 1, TTL);
+    expect(await reasonOf(call)).toMatchObject({ code: "uri_too_long" });
+  });
+
   claim("for a missing namespace, a bad token, and one that may not write", async (key) => {
     const client = cluster.client();
     const call = (namespace?: string) =>
