@@ -21,6 +21,7 @@ const OPTIONS: Known<GetOrSetOptions> = { ...CALL_OPTIONS, ttl: true };
 
 interface Context extends Link {
   readonly endpoints: readonly string[];
+  readonly prefix?: string;
   /** Undefined in a Worker. */
   readonly turns: unknown;
 }
@@ -41,7 +42,8 @@ export async function getOrSet(
   const group = JSON.stringify([context.endpoints.toSorted(), context.headers, namespace]);
   const cached = new CachedKey(context, client, group, key, options);
   const decode: Decode = async (text) => text && JSON.parse(text);
-  const loads = new SharedLoads(context, !context.turns, group + key, signal);
+  const id = JSON.stringify([group, context.prefix, key]);
+  const loads = new SharedLoads(context, !context.turns, id, signal);
   try {
     // Each caller reads for itself. A get that began earlier could show a value that has been deleted since.
     const got = await cached.read(signal);
