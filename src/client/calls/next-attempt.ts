@@ -94,10 +94,13 @@ export function nextAttempt(state: CallState, error: ClientError, nowMs: number)
 
 /**
  * Whether a failed attempt uses up one of `retries`. One that has left a queue unsent does not. Nor does a refusal for
- * a rate limit: the server sets the pace, refusing costs it little, and so only the timeout ends the wait.
+ * a rate limit: the server sets the pace, refusing costs it little, and so only the timeout ends the wait. Nor does an
+ * endpoint's first `other_cluster`: a call must get round all endpoints to find that they have changed to one cluster.
  */
-export function isCounted(error: ClientError, retries: number): boolean {
-  return unsentReasonOf(error) !== "moved" && !(retries > 0 && isRateLimited(error));
+export function isCounted(error: ClientError, retries: number, isFirstTry: boolean): boolean {
+  if (unsentReasonOf(error) === "moved") return false;
+  const isOtherCluster = isFirstTry && (error as GyreError).code === "other_cluster";
+  return !(retries > 0 && (isRateLimited(error) || isOtherCluster));
 }
 
 /** Undefined if a second copy of the request does no harm. */

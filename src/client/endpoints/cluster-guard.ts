@@ -1,11 +1,12 @@
 /**
- * Keeps a client with several endpoints to one cluster: the first that responds, until all endpoints have shown one
- * other. Requests name it, so that a node of another cluster refuses them unexecuted.
+ * Keeps a client to one cluster: the first that responds, until all of its endpoints have shown one other.
+ * Requests name it, so that a node of another cluster refuses them unexecuted.
  */
 
 import type { HttpResponse } from "../contract/http.ts";
 import { CLUSTER } from "../contract/wire.ts";
-import type { ClusterGuard } from "../transport/request.ts";
+import { jsonOf } from "../transport/failures.ts";
+import { type ClusterGuard, isWrite, type Outgoing } from "../transport/request.ts";
 import { type Scope, sharedWith } from "../transport/scope.ts";
 
 interface Known {
@@ -16,14 +17,14 @@ interface Known {
 
 const known = sharedWith<Known>("clusters");
 
-/** Undefined for a single endpoint, whose cluster is always that of all. REQUIRES: results of `parseEndpoint`. */
-export function clusterGuard(scope: Scope, urls: readonly string[]): ClusterGuard | undefined {
-  if (urls.length < 2) return undefined;
+/** REQUIRES: `urls` are the configured endpoints, as results of `parseEndpoint`. */
+export function clusterGuard(scope: Scope, urls: readonly string[]): ClusterGuard {
   const key = urls.toSorted().join(" ");
   const state = (): Known => known(scope, key, () => ({ shown: {} }));
   return {
     expected: () => state().cluster ?? "any",
-    refusalFor({ endpoint, headers, hidesHeaders }: HttpResponse): HttpResponse | undefined {
+    refusalFor(response: HttpResponse, request: Outgoing): HttpResponse | undefined {
+      const { endpoint, headers, hidesHeaders } = response;
       const cluster = headers.get(CLUSTER);
       if (cluster === null) return undefined;
       const now = state();
@@ -36,6 +37,8 @@ export function clusterGuard(scope: Scope, urls: readonly string[]): ClusterGuar
         type: "/docs#other_cluster",
         code: "other_cluster",
         detail: `${endpoint} is in cluster ${cluster}, want ${now.cluster}. Endpoints: ${all}`,
+        // A browser's request names no cluster, nor does a first one. Sent on, it could be executed twice in that one.
+        indeterminate: isWrite(request) && jsonOf(response)["code"] !== "other_cluster",
       };
       const body = new TextEncoder().encode(JSON.stringify(problem));
       return { status: 503, headers, body, endpoint, hidesHeaders };

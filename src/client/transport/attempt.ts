@@ -180,7 +180,7 @@ export class Attempt implements Receiver {
     const cut = hasBody && sizeErrorOf(headers, body.length);
     if (cut) this.onError(cut);
     else {
-      const refusal = this.plan.link.cluster?.refusalFor(response);
+      const refusal = this.plan.link.cluster?.refusalFor(response, this.plan.request);
       this.end(refusal ?? response);
       if (refusal && stream) this.abortRequest?.();
     }

@@ -46,10 +46,15 @@ export function isRetryable(error: ClientError): boolean {
   return isUnhealthy(error) || TRANSIENT_STATUSES.includes((error as GyreError).status);
 }
 
-/** Whether the failure may come from too much load. A node that is starting or stopping is as good as down. */
+/**
+ * Whether the failure may come from too much load. A node that is starting, stopping or in another cluster is as good
+ * as down.
+ */
 export function isLoad(error: ClientError): boolean {
   if (error instanceof GyreConnectionError) return isTimeout(error.cause);
-  return LOAD_STATUSES.includes(error.status) && error.code !== "not_ready";
+  return (
+    LOAD_STATUSES.includes(error.status) && !["not_ready", "other_cluster"].includes(error.code)
+  );
 }
 
 export function mayBeExecuted(error: ClientError): boolean {

@@ -83,12 +83,16 @@ export function canResend({ body }: Outgoing): boolean {
   return !(body instanceof Upload) || body.canReplay;
 }
 
+export function isWrite(request: Outgoing): boolean {
+  return request.method !== "GET" && !policyOf(request).isRead;
+}
+
 /** Keeps a client to one cluster. */
 export interface ClusterGuard {
   /** The value of the request header Gyre-Cluster. */
   expected(): string;
   /** Sees each response. Returns a 503 to use in its place, if it is from another cluster. */
-  refusalFor(response: HttpResponse): HttpResponse | undefined;
+  refusalFor(response: HttpResponse, request: Outgoing): HttpResponse | undefined;
 }
 
 /** What all requests of one client have in common. */

@@ -59,6 +59,13 @@ test.each<[string, string, Outgoing, ClientError, Partial<CallState>]>([
   ["a get that hits a bug", "fail", GET, refusal(500, "internal"), {}],
   ["a put that could not connect", "failOver", PUT, REFUSED, {}],
   ["the same although the budget is spent", "failOver", PUT, REFUSED, { isBudgetSpent: true }],
+  [
+    "a put at another cluster, with the budget spent",
+    "failOver",
+    PUT,
+    refusal(503, "other_cluster"),
+    { isBudgetSpent: true },
+  ],
   ["a put that is refused", "failOver", PUT, refusal(503, "overloaded"), {}],
   [
     "the same with the budget spent",
