@@ -63,6 +63,16 @@ test("a machine of two members serves as one node, restarts a member, and dies w
   const puts = `\ngyre_http_requests_total{operation="put",status="2xx"} ${keys.length}\n`;
   expect(await metricsAt(port)).toContain(puts);
 
+  // On Node these take the HTTP fast path. Each member is the home of some of the keys.
+  for (const key of keys) {
+    const put = { method: "PUT", body: "stray", headers: { "gyre-cluster": "f".repeat(32) } };
+    const refused = await fetch(urlOf(key), put);
+    expect([refused.status, await refused.json()]).toMatchObject([503, { code: "other_cluster" }]);
+    const id = refused.headers.get("gyre-cluster") ?? "";
+    const got = await fetch(urlOf(key), { headers: { "gyre-cluster": id } });
+    expect([await got.text(), got.headers.get("gyre-cluster")]).toEqual([key, id]);
+  }
+
   // The restart must not depend on it.
   writeFileSync(secret, "");
   process.kill(await until("member 1", () => pidsOf(machine, 1)[0]), "SIGKILL");

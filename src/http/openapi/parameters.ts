@@ -181,6 +181,10 @@ export const PARAMETERS: Json = {
     "Atomic keys: a number that rises with each new write under one Idempotency-Key.",
     { ...INTEGER, minimum: 0 },
   ),
+  cluster: header(
+    "Gyre-Cluster",
+    "The id of the expected cluster, or `any`. A node of another cluster responds 503 `other_cluster` and executes nothing.",
+  ),
   echo: header("Gyre-Echo", "1 to 64 letters, digits, `_` or `-`, which the response repeats."),
   timeout: header(
     "Gyre-Timeout",

@@ -65,6 +65,7 @@ export const BATCH_ROUTE: Route = {
       "conflict",
       "session",
       "timeout",
+      "cluster",
       "layout",
       "writeId",
     ],

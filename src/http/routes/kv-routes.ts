@@ -40,6 +40,7 @@ const READ_TERMS = [
   "session",
   "timeout",
   "echo",
+  "cluster",
   "layout",
 ];
 const WRITE_TERMS = [
@@ -52,6 +53,7 @@ const WRITE_TERMS = [
   "layout",
   "timeout",
   "echo",
+  "cluster",
 ];
 const READ_CONDITIONS = ["wantedTag", "wantedSince", "knownTag", "knownSince"];
 const RANGE = ["range", "ifRange"];
@@ -79,6 +81,7 @@ const VALUE_HEADERS = [
   "Gyre-Revision",
   "Gyre-Size",
   "Gyre-Echo",
+  "Gyre-Cluster",
   "Last-Modified",
   "Age",
   "Content-Security-Policy",
@@ -93,6 +96,7 @@ const WRITE_HEADERS = [
   "Gyre-Durability",
   "Gyre-Revision",
   "Gyre-Echo",
+  "Gyre-Cluster",
 ];
 
 const BYTES: Json = { "*/*": { schema: { type: "string", format: "binary" } } };

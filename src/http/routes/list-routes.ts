@@ -62,6 +62,7 @@ export const LIST_ROUTE: Route = {
       "listValues",
       "session",
       "timeout",
+      "cluster",
     ],
     responses: {
       200: response(

@@ -58,6 +58,7 @@ export const TRANSACTION_ROUTE: Route = {
       "conflict",
       "session",
       "timeout",
+      "cluster",
       "layout",
       "idempotencyKey",
       "sequence",

@@ -83,6 +83,18 @@ describe("a request for another member's key", () => {
     expect([got.text, got.headers.get("gyre-siblings")]).toEqual(["v", "1"]);
   });
 
+  test("is not executed if it expects another cluster, and otherwise names the cluster", async () => {
+    const path = await pathOfSecond("cluster");
+    const expecting = (id: string) => ({ headers: { "gyre-cluster": id } });
+    const refused = await machine.send(0, path, { ...expecting("f".repeat(32)), body: "v" });
+    expect([refused.status, JSON.parse(refused.text).code]).toEqual([503, "other_cluster"]);
+    const id = refused.headers.get("gyre-cluster") ?? "";
+    const missing = await machine.send(0, path, expecting("any"));
+    const put = await machine.send(0, path, { ...expecting(id), body: "v" });
+    expect([missing.status, put.status]).toEqual([404, 204]);
+    expect([missing, put].map(({ headers }) => headers.get("gyre-cluster"))).toEqual([id, id]);
+  });
+
   test("gets the response that the home member gives to its own clients", async () => {
     const key = await machine.keyOfSecond("default", "same");
     const path = `/v1/kv/default/${key}`;

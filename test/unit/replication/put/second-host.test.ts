@@ -34,8 +34,9 @@ test.each([
 test("hosts never change whether a put succeeds", async () => {
   const six = <T>(...values: T[]) =>
     fc.array(fc.constantFrom(...values), { minLength: 6, maxLength: 6 });
-  const put = async (hosts: string, faults: string[], sloppy: boolean): Promise<string> => {
+  const put = async (hosts: string, faults: string[], sloppy: boolean, isTight: boolean) => {
     const { world, nodes, first } = cluster(hosts);
+    first.store.isTight = isTight;
     for (const [at, node] of nodes.entries()) {
       if (at === 0) continue;
       if (faults[at] === "down") world.leave(node);
@@ -47,8 +48,15 @@ test("hosts never change whether a put succeeds", async () => {
   };
   const faults = six("none", "none", "down", "full", "hangs");
   await fc.assert(
-    fc.asyncProperty(six("x", "x", "y"), faults, fc.boolean(), async (hosts, faults, sloppy) => {
-      expect(await put(hosts.join(""), faults, sloppy)).toBe(await put("", faults, sloppy));
-    }),
+    fc.asyncProperty(
+      six("x", "x", "y"),
+      faults,
+      fc.boolean(),
+      fc.boolean(),
+      async (hosts, faults, sloppy, isTight) => {
+        const terms = [faults, sloppy, isTight] as const;
+        expect(await put(hosts.join(""), ...terms)).toBe(await put("", ...terms));
+      },
+    ),
   );
 });
