@@ -9,7 +9,7 @@ import { BATCH_BYTES_MAX, BATCH_UNSLICED_OPS_MAX, LARGE_VALUE_BYTES } from "../c
 import type { Session } from "../core/records/session.ts";
 import type { ChangeOutcome, GetFound, PutOutcome } from "../replication/replica/requests.ts";
 import type { Patience } from "./admission/admission.ts";
-import { changeRequest, demandChanges } from "./changes.ts";
+import { changeRequest, demandChanges, sendChange } from "./changes.ts";
 import { conditionsOf } from "./conditions.ts";
 import type { Running } from "./entry.ts";
 import type {
@@ -193,6 +193,8 @@ class BatchRun<Result> {
   readonly #lastOfKey = new Map<string | null, Promise<void>>();
   /** The keys of writes that may still take effect. A later operation on such a key could overtake the write. */
   readonly #unsettledKeys = new Set<string>();
+  /** By key: what a touch that wrote nothing has read. If the next operation is a get, it takes no round trip. */
+  readonly #justRead = new Map<string, GetFound>();
 
   constructor(parts: ServiceParts, batch: Batch<Result>) {
     this.#parts = parts;
@@ -296,7 +298,9 @@ class BatchRun<Result> {
     // An operation on a counter must see the earlier ones on its key.
     const seen = view.entry.kind === undefined ? session : this.#session;
     const target = keyTarget(this.#parts, view, running, seen);
-    if (kind === "get") return this.#get(target);
+    const justRead = this.#justRead.get(key);
+    this.#justRead.delete(key);
+    if (kind === "get") return this.#get(target, justRead);
     if (kind !== "put" && kind !== "delete") return this.#change(target, item as ChangeFields);
     checkWrite(view, kind, item);
     if (kind === "delete") return this.#write(target, item, null);
@@ -310,7 +314,7 @@ class BatchRun<Result> {
     return this.#write(target, item, received);
   }
 
-  async #get(target: KeyTarget): Promise<Result> {
+  async #get(target: KeyTarget, justRead: GetFound | undefined): Promise<Result> {
     if (this.#responseBytes >= this.#responseBytesMax)
       throw responseTooLarge(this.#responseBytesMax);
     const request = keyRequest(
@@ -320,7 +324,7 @@ class BatchRun<Result> {
       this.#isBulk,
       this.#operations,
     );
-    const found = await this.#parts.store.get(request);
+    const found = justRead ?? (await this.#parts.store.get(request));
     this.#reads++;
     if (found.status === "ok" && found.chosen.length > 0) this.#charge(found);
     return this.#finish(readOutcome(this.#parts, target, this.#session, found));
@@ -364,7 +368,7 @@ class BatchRun<Result> {
         : new PutDraft(parts, target, context, fields).complete(received);
     const plain = Object.assign(head, { context, ifMatch, ifNoneMatch, content });
     const request =
-      target.entry.kind === "atomic" ? atomicPut(parts.env, target, plain, fields) : plain;
+      target.entry.kind === "atomic" ? atomicPut(parts, target, plain, fields) : plain;
     refuseIfLate(request, this.#batch.source);
     const quota = received === null ? null : checkQuota(parts, target);
     const done = await (target.deferred === null
@@ -385,9 +389,8 @@ class BatchRun<Result> {
     if (fields.kind === "take" && this.#responseBytes >= BATCH_BYTES_MAX)
       throw responseTooLarge(BATCH_BYTES_MAX);
     refuseIfLate(request, source);
-    const done = await (target.deferred === null
-      ? parts.resentAdds.change(request, fields, checkQuota(parts, target))
-      : receiptOr(target.deferred, request, (one) => parts.store.change(one)));
+    const { done, found } = await sendChange(parts, target, request, fields);
+    if (found !== undefined) this.#justRead.set(target.key.text, found);
     if (done.status === "taken") {
       this.#responseBytes +=
         RESULT_OVERHEAD_BYTES + source.valueCost(done.value.length) + 2 * done.metadata.length;

@@ -55,14 +55,20 @@ export interface WriteFields {
 /** A TTL of 0 means never. */
 export type Expiry = { readonly ttlSeconds: number } | { readonly unixSeconds: number };
 
-export interface ValueFields extends WriteFields {
+/** For a put or delete of an atomic key, and the operations of a transaction. See TouchTerms. */
+export interface TouchFields {
+  readonly ignoreTouches?: boolean | null;
+  readonly keepTtl?: boolean | null;
+}
+
+export interface ValueFields extends WriteFields, TouchFields {
   readonly contentType?: string | null;
   /** JSON text. */
   readonly metadata?: string | null;
   readonly expiry?: Expiry | null;
 }
 
-export interface DeleteInput extends KeyInput, WriteFields {}
+export interface DeleteInput extends KeyInput, WriteFields, TouchFields {}
 
 export interface PutInput extends KeyInput, ValueFields, Sender {
   /**
@@ -87,6 +93,8 @@ export interface ChangeFields extends WriteFields {
   readonly atMs?: number | null;
   /** For a touch, and for an add that creates its key. */
   readonly expiry?: Expiry | null;
+  /** A touch changes nothing unless the value has fewer seconds left. */
+  readonly ifTtlBelow?: number | null;
 }
 
 export interface ChangeInput extends KeyInput, ChangeFields {

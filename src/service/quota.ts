@@ -34,6 +34,7 @@ import type { ServiceParts } from "./parts.ts";
 import {
   atomicConditionsHold,
   atomicRead,
+  conditionsHoldFor,
   refuseByReceipt,
   refuseTransaction,
 } from "./receipts.ts";
@@ -159,12 +160,12 @@ class QuotaGuard {
     found: GetFound,
     send: (request: Request) => Promise<Outcome>,
   ): Promise<Outcome | Failure> {
-    if (this.#needsReceipt(request, found)) {
-      return await refuseByReceipt(this.#inTimeLeft(request), send, this.#refuse());
-    }
     const [value] = found.chosen;
+    if (this.#needsReceipt(request, found)) {
+      return await refuseByReceipt(this.#inTimeLeft(request), send, this.#refuse(), value);
+    }
     const etag = value === undefined ? null : etagOfRevision(value.stamp);
-    if (atomicConditionsHold(request, etag)) throw this.#refuse();
+    if (conditionsHoldFor(request, value)) throw this.#refuse();
     return { status: "precondition-failed", etag };
   }
 

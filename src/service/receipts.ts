@@ -7,10 +7,10 @@
  */
 
 import { conditionsHold } from "../core/atomic/register.ts";
-import { etagOfRevision } from "../core/atomic/revision.ts";
+import { etagOfRevision, revisionOfEtag } from "../core/atomic/revision.ts";
+import type { Revised } from "../core/atomic/touches.ts";
 import type { Key } from "../core/base/key.ts";
 import { isStillMissing } from "../core/records/still-missing.ts";
-import type { Sibling } from "../core/records/version.ts";
 import type { ReplicatedStore } from "../replication/replica/replicated-store.ts";
 import type {
   ChangeOutcome,
@@ -28,7 +28,9 @@ import type { ServiceParts } from "./parts.ts";
 import { atOperation, NOT_ADMITTED, type Refusal } from "./refusal.ts";
 import { CONSISTENCIES, type KeyTarget } from "./targets.ts";
 
-type Write = Pick<PutRequest, "context" | "ifMatch" | "ifNoneMatch" | "retry">;
+type Write = Pick<PutRequest, "context" | "ifMatch" | "ifNoneMatch" | "retry" | "touches">;
+
+const ABSENT: Revised = { deleted: true, stamp: 0 };
 
 /** No value has one of these tags. */
 const NEVER_HOLDS = { ifMatch: { tags: [] } } as const;
@@ -60,7 +62,10 @@ export async function receiptOr<
   return outcome;
 }
 
-/** The result of an earlier attempt, or a failure of the client's own condition. @throws `refusal` otherwise. */
+/**
+ * The result of an earlier attempt, or a failure of the client's own condition. @throws `refusal` otherwise.
+ * @param read the key's value just before. A receipt's tag alone does not tell whether the key was only touched.
+ */
 export async function refuseByReceipt<
   Request extends Write,
   Outcome extends PutOutcome | ChangeOutcome,
@@ -68,10 +73,12 @@ export async function refuseByReceipt<
   request: Request,
   send: (request: Request) => Promise<Outcome>,
   refusal: Refusal,
+  read: Revised | undefined,
 ): Promise<Outcome> {
   const outcome = await send({ ...request, ...NEVER_HOLDS });
   if (outcome.status !== "precondition-failed") return outcome;
   if (atomicConditionsHold(request, outcome.etag)) throw refusal;
+  if (request.touches?.areIgnored && conditionsHoldFor(request, read)) throw refusal;
   return outcome;
 }
 
@@ -86,17 +93,19 @@ export async function refuseTransaction(
   refusal: Refusal,
 ): Promise<TransactOutcome> {
   const dueMs = env.clock.monotonicMs() + request.timeoutMs;
-  const reads = await Promise.all(request.operations.map((one) => revisionOf(store, request, one)));
-  const revisions: number[] = [];
+  const reads = await Promise.all(
+    request.operations.map((one) => judgedValue(store, request, one)),
+  );
+  const values: Revised[] = [];
   for (const read of reads) {
-    if (typeof read !== "number") return read;
-    revisions.push(read);
+    if ("status" in read) return read;
+    values.push(read);
   }
   const failed = request.operations.findIndex(
-    (operation, at) => !conditionsHold(operation, valueAt(revisions[at] ?? 0)),
+    (operation, at) => !conditionsHold(operation, values[at] ?? ABSENT),
   );
   const blamed = failed < 0 ? index : failed;
-  const revision = revisions[blamed] ?? 0;
+  const revision = values[blamed]?.stamp ?? 0;
   // Without a retry id there is no other attempt to find or to shut out.
   if (request.retry === undefined) {
     if (failed < 0) throw atOperation(refusal, index);
@@ -112,20 +121,21 @@ export async function refuseTransaction(
   const done = await store.transact({ ...request, timeoutMs, rejection });
   if (done.status !== "refused" || done.failure.status !== "precondition-failed") return done;
   const operation = request.operations[done.index] as TransactionOperation;
-  if (!conditionsHold(operation, valueWithTag(done.failure.etag))) return done;
+  const isOnlyTouched = failed < 0 && operation.touches?.areIgnored === true;
+  if (!isOnlyTouched && !conditionsHold(operation, valueWithTag(done.failure.etag))) return done;
   throw atOperation(refusal, index);
 }
 
-/** The revision by which to judge the operation's conditions. 0 if it has none, or its key has no value. */
-async function revisionOf(
+/** The value by which to judge the operation's conditions. Without any, the key is not read. */
+async function judgedValue(
   store: ReplicatedStore,
   request: TransactRequest,
   { key, ifMatch, ifNoneMatch, seenRevision }: TransactionOperation,
-): Promise<number | Failure> {
-  if ((ifMatch ?? ifNoneMatch ?? seenRevision) === null) return 0;
+): Promise<Revised | Failure> {
+  if ((ifMatch ?? ifNoneMatch ?? seenRevision) === null) return ABSENT;
   const found = await store.get(atomicRead(request, key));
   if (found.status !== "ok") return found;
-  return found.chosen[0]?.stamp ?? 0;
+  return found.chosen[0] ?? ABSENT;
 }
 
 /** The get of one key of a transaction. */
@@ -136,16 +146,17 @@ export function atomicRead({ namespace, timeoutMs }: TransactRequest, key: Key):
 
 /** Whether the conditions of an atomic write hold for the value with this tag. Null means that there is no value. */
 export function atomicConditionsHold(write: Write, etag: string | null): boolean {
-  // The tag does not tell which tombstone the key has.
-  if (isStillMissing(write.ifMatch)) return etag === null;
+  return conditionsHoldFor(write, valueWithTag(etag));
+}
+
+/** The same for a value that was read. */
+export function conditionsHoldFor(write: Write, value: Revised = ABSENT): boolean {
+  // Neither a tag nor a missing value tells which tombstone the key has.
+  if (isStillMissing(write.ifMatch)) return value.deleted;
   const seenRevision = write.context?.newestStamp ?? null;
-  return conditionsHold({ ...write, seenRevision }, valueWithTag(etag));
+  return conditionsHold({ ...write, seenRevision }, value);
 }
 
-function valueWithTag(etag: string | null): Pick<Sibling, "deleted" | "stamp"> {
-  return valueAt(Number(etag?.slice(1, -1) ?? 0));
-}
-
-function valueAt(revision: number): Pick<Sibling, "deleted" | "stamp"> {
-  return { deleted: revision === 0, stamp: revision };
+function valueWithTag(etag: string | null): Revised {
+  return etag === null ? ABSENT : { deleted: false, stamp: revisionOfEtag(etag) };
 }

@@ -14,7 +14,7 @@ type Watched = Omit<Sent, "cache"> & { readonly isRead: boolean };
 export type Intercept = (request: Watched, deliver: Deliver) => Promise<Response>;
 
 const NODES = 3;
-const ROUND_TRIP_MS = 10;
+export const ROUND_TRIP_MS = 10;
 const plainly: Intercept = (_request, deliver) => deliver();
 
 function isBatchOfGets(target: string, headers: Headers, body: ArrayBuffer | null): boolean {

@@ -32,11 +32,10 @@ export interface Lifetimes {
 }
 
 /**
- * A renewal is skipped if it gains less than this share of the lifetime, and less than this time. Each one makes the
- * saves that are under way start again, so a page's many requests would starve them.
+ * A renewal is skipped if it gains less than this share of the lifetime. Each one is a write, and makes the saves that
+ * are under way start again.
  */
 const SKIPPED_SHARE_MAX = 0.01;
-const SKIPPED_MS_MAX = 1_000;
 
 export class Saves {
   readonly #keys: AtomicKeyspace;
@@ -129,7 +128,7 @@ export class Saves {
   #renewal({ expires }: Stored, ttlMs: number): Change {
     if (expires === null) return Number.isFinite(ttlMs) ? { ttlMs } : undefined;
     const gainMs = Date.now() + ttlMs - this.#dateOf(expires).getTime();
-    const isWorthIt = gainMs >= Math.min(SKIPPED_MS_MAX, ttlMs * SKIPPED_SHARE_MAX);
+    const isWorthIt = gainMs >= ttlMs * SKIPPED_SHARE_MAX;
     return isWorthIt || ttlMs <= 0 ? { ttlMs } : undefined;
   }
 

@@ -73,7 +73,12 @@ export const addCommand = makeCommand({
 export const touchCommand = makeCommand({
   name: "touch",
   description: "Give an atomic key a new expiry",
-  args: { ...KEY_ARG, ...expiryArgs(""), ...ATOMIC_ARGS },
+  args: {
+    ...KEY_ARG,
+    ...expiryArgs(""),
+    "if-ttl-below": valueFlag("DURATION", "Change nothing unless the key has less time left"),
+    ...ATOMIC_ARGS,
+  },
   examples: [
     "gyre namespace create logins --kind atomic --if-missing",
     "gyre put ann signed-in --ttl 60 -n logins",
@@ -82,8 +87,9 @@ export const touchCommand = makeCommand({
   run: async (args, platform) => {
     const expiry = await expiryOf(platform, args);
     if (expiry === null) throw usageError("Missing --ttl or --expires: the new expiry");
+    const ifTtlBelow = parseTtl(args["if-ttl-below"], "--if-ttl-below");
     const result = await withClient(platform, args, (client) =>
-      client.touch(args.key, { ...writeOptionsOf(args), ...expiry }),
+      client.touch(args.key, { ...writeOptionsOf(args), ...expiry, ifTtlBelow }),
     );
     if (result === undefined) return await missing(platform, args);
     if (args.json === true) await printJson(platform, { key: args.key, ...result });

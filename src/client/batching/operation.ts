@@ -104,7 +104,7 @@ export function operationOf({ link, request }: AttemptPlan): Operation | null {
   if (request.urgent || textOf(link.headers) === null) return null;
   // Next.js attributes a batch to the page or cache of one call, and would keep the others' results forever.
   if (isInNextJs()) return null;
-  const fields: Record<string, string | number> = { op, key };
+  const fields: Record<string, string | number | true> = { op, key };
   if (body !== undefined) {
     if (!ArrayBuffer.isView(body) || body.length > VALUE_BYTES_MAX) return null;
     fields["value"] = toBase64(body);
@@ -128,6 +128,7 @@ export function operationOf({ link, request }: AttemptPlan): Operation | null {
     const isExpiry = name === "ttl" || name === "expires";
     if (SHARED_OPTIONS.has(name)) query += (query === "" ? "?" : "&") + option;
     else if (isExpiry && isJsonNumber(value)) fields[name] = Number(value);
+    else if (name === "ignoreTouches" || name === "keepTtl") fields[name] = true;
     else if (name !== "key") return null;
   }
   const target = namespacePath("batch", subject.namespace) + query;

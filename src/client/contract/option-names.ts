@@ -95,10 +95,12 @@ export const WRITE_OPTIONS: Known<WriteOptions> = {
   issuedMs: true,
 };
 
-export const TOUCH_OPTIONS: Known<TouchOptions> = { ...WRITE_OPTIONS, ttl: true, expires: true };
+const EXPIRY_OPTIONS = { ...WRITE_OPTIONS, ttl: true, expires: true };
+
+export const TOUCH_OPTIONS: Known<TouchOptions> = { ...EXPIRY_OPTIONS, ifTtlBelow: true };
 
 export const ADD_OPTIONS: Known<AddOptions> = {
-  ...TOUCH_OPTIONS,
+  ...EXPIRY_OPTIONS,
   min: true,
   max: true,
   windowMs: true,
@@ -106,7 +108,7 @@ export const ADD_OPTIONS: Known<AddOptions> = {
 };
 
 export const PUT_OPTIONS: Known<PutOptions> = {
-  ...TOUCH_OPTIONS,
+  ...EXPIRY_OPTIONS,
   contentType: true,
   metadata: true,
 };
@@ -140,7 +142,7 @@ export const OPERATION_FIELDS: {
   put: { ...TOUCH_FIELDS, text: true, json: true, value: true, contentType: true, metadata: true },
   delete: WRITE_FIELDS,
   take: WRITE_FIELDS,
-  touch: TOUCH_FIELDS,
+  touch: { ...TOUCH_FIELDS, ifTtlBelow: true },
   add: { ...TOUCH_FIELDS, by: true, min: true, max: true },
 };
 

@@ -14,7 +14,8 @@ export interface TransactionMethods {
   ): Promise<Entries<Keys>>;
   /**
    * Read-modify-write for several keys: reads them together, and commits the operations that `change` adds, provided
-   * that none of these keys has changed. Otherwise it calls `change` again, until the timeout. Resolves with undefined
+   * that none of these keys has had another write than a touch. Otherwise it calls `change` again, until the timeout.
+   * A put of one of them keeps its expiry, as in `update`. Resolves with undefined
    * if `change` adds nothing, and with a refusal only for a check or a bound that `change` itself has added.
    * Adding an operation after `change` has finished throws TypeError. At the timeout, the error has `contended`.
    */
@@ -59,7 +60,7 @@ export interface Transaction extends TransactionOperations {
 interface Expiry {
   /** Seconds from now, fractions allowed; 0 for never. */
   readonly ttl?: number | undefined;
-  /** Unix seconds; null for never. Use instead of `ttl`. To keep an expiry, pass `entry.value?.expires`. */
+  /** Unix seconds; null for never. Use instead of `ttl`. */
   readonly expires?: number | null | undefined;
 }
 

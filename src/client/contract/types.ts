@@ -364,7 +364,10 @@ export interface AddResult {
 }
 
 /** `ttl` is in seconds from now, and 0 means never. `expires` is in Unix seconds. */
-export type TouchOptions = WriteOptions & ({ readonly ttl: number } | { readonly expires: number });
+export type TouchOptions = WriteOptions & {
+  /** Nothing changes unless the value has fewer seconds left. The result then shows the key as it is. */
+  readonly ifTtlBelow?: number | undefined;
+} & ({ readonly ttl: number } | { readonly expires: number });
 
 export interface TouchResult {
   readonly revision: number;
@@ -552,6 +555,7 @@ export type BatchOperation =
   | ({
       readonly op: "touch";
       readonly key: string;
+      readonly ifTtlBelow?: number;
       readonly ttl?: number;
       readonly expires?: number;
     } & BatchConditions);

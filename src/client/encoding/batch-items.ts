@@ -6,10 +6,12 @@ import type { Readable } from "../contract/value.ts";
 import {
   type Bytes,
   DEFAULT_CONSISTENCY,
+  DEFAULT_TTL,
   encodeMetadata,
   fromBase64,
   fromUtf8,
   isPlainHeader,
+  TOUCHES,
   toBytes,
 } from "../contract/wire.ts";
 import type { Outcome } from "../transport/attempt.ts";
@@ -78,7 +80,7 @@ export function responseOf(
   item: ItemResult,
   batch: HttpResponse,
 ): HttpResponse | null {
-  if (!isConclusive(request, item)) return null;
+  if (!isConclusive(request, item, batch)) return null;
   const { status, error, etag, context, siblingCount, contentType, metadata, expires } = item;
   const headers = new Headers();
   if (etag !== undefined) headers.set("etag", etag);
@@ -88,8 +90,10 @@ export function responseOf(
   if (metadata !== undefined) headers.set("gyre-metadata", encodeMetadata(metadata));
   if (expires !== undefined) headers.set("gyre-expires", String(expires));
   if (item.revision !== undefined) headers.set("gyre-revision", String(item.revision));
-  const level = batch.headers.get(DEFAULT_CONSISTENCY);
-  if (level !== null) headers.set(DEFAULT_CONSISTENCY, level);
+  for (const name of [DEFAULT_CONSISTENCY, DEFAULT_TTL, TOUCHES]) {
+    const value = batch.headers.get(name);
+    if (value !== null) headers.set(name, value);
+  }
   let body: Bytes = item.value === undefined ? NOTHING : fromBase64(item.value);
   if (error !== undefined) {
     const { code } = error;
@@ -115,10 +119,11 @@ export function wasLeftOut({ error }: ItemResult): boolean {
   return error?.code === "overloaded" && error.detail.includes("batch");
 }
 
-function isConclusive({ subject }: Outgoing, item: ItemResult): boolean {
+function isConclusive({ subject }: Outgoing, item: ItemResult, batch: HttpResponse): boolean {
   const { status, error } = item;
   if (status === 200) {
-    if (subject?.forUpdate && item.expires !== undefined) return false;
+    if (subject?.forUpdate && item.expires !== undefined && !batch.headers.has(DEFAULT_TTL))
+      return false;
     return isPlainHeader(item.contentType) && isExact(item.metadata);
   }
   // An item with siblings lacks their ETag. Other refusals are rare, and may be worded for a batch or caused by it.

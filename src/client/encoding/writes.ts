@@ -23,8 +23,15 @@ const ISSUED_MS = /^\d{13}$/;
 
 export type ChangeQuery =
   | ({ readonly add: number } & Pick<AddOptions, "min" | "max" | "windowMs" | "atMs">)
-  | { readonly touch: true }
+  | { readonly touch: true; readonly ifTtlBelow: number | undefined }
   | { readonly take: true };
+
+/** Names the options that only the write of an update has, and that go into its query. */
+export const TOUCH_TERMS: unique symbol = Symbol();
+
+export interface WithTouchTerms {
+  readonly [TOUCH_TERMS]?: { readonly ignoreTouches: true; readonly keepTtl?: true | undefined };
+}
 
 /** The default timeout of a large put. Undefined for other writes. */
 export function longTimeoutMs(body: Outgoing["body"]): number | undefined {

@@ -8,6 +8,7 @@ import type {
   BatchResult,
   CallOptions,
   GyreClient,
+  PutOptions,
   TouchedValue,
   TouchOptions,
 } from "../contract/types.ts";
@@ -16,10 +17,11 @@ import { pick, pickKnown } from "../encoding/inherited.ts";
 import { readSibling } from "../encoding/responses.ts";
 import type { Defaults } from "./defaults.ts";
 import { afterWrite, isOwnGyreError } from "./own-errors.ts";
+import { hasLifetimeLeft, lacksThreshold } from "./touch.ts";
 
 /** A batch does not retry an operation that fails, so whatever it leaves undone is sent again as a single request. */
 export async function getAndTouch(
-  { pacer }: Defaults,
+  defaults: Defaults,
   client: GyreClient,
   key: string,
   options: TouchOptions,
@@ -29,10 +31,10 @@ export async function getAndTouch(
   refuseUnknown("getAndTouch", options, TOUCH_OPTIONS);
   // JSON would carry a key that a touch refuses.
   keyPath("", key);
-  const leftMs = pacer.countdown(options.timeoutMs);
+  const leftMs = defaults.pacer.countdown(options.timeoutMs);
   const call = () => ({ ...pickKnown(options, CALL_OPTIONS), timeoutMs: leftMs() });
-  const touch = pickKnown(options, TOUCH_OPTIONS);
-  const expiry = pick(touch as { ttl?: number; expires?: number }, "ttl", "expires");
+  let touch = pickKnown(options, TOUCH_OPTIONS);
+  const expiry = pick(touch as TouchOptions & PutOptions, "ttl", "expires", "ifTtlBelow");
   const operations = [
     { op: "touch", key, ...expiry },
     { op: "get", key },
@@ -42,6 +44,13 @@ export async function getAndTouch(
     : [];
   if (touched?.error?.["code"] === "not_found") return undefined;
   let isTouched = touched?.status === 204;
+  if (lacksThreshold(touched?.error)) {
+    // The node has run only the get, which mostly shows that no touch is needed.
+    if (read?.error?.["code"] === "not_found") return undefined;
+    isTouched =
+      read?.status === 200 && hasLifetimeLeft(defaults, read.expires ?? null, touch.ifTtlBelow);
+    if (read?.status === 200) touch = { ...touch, ifTtlBelow: undefined };
+  }
   try {
     if (isTouched && read?.status === 200) {
       const value = readSibling(read as Required<BatchResult>, key);

@@ -21,7 +21,6 @@ import {
   PAGE_OPTIONS,
   PUT_OPTIONS,
   READ_OPTIONS,
-  TOUCH_OPTIONS,
   WRITE_OPTIONS,
 } from "../contract/option-names.ts";
 import type { CreatedToken, RevokedToken, TokenOptions } from "../contract/token-types.ts";
@@ -97,11 +96,16 @@ import {
   readSuccess,
   readSum,
   readTaken,
-  readTouched,
   readUnchanged,
   readWritten,
 } from "../encoding/responses.ts";
-import { type ChangeQuery, longTimeoutMs, writeHeaders } from "../encoding/writes.ts";
+import {
+  type ChangeQuery,
+  longTimeoutMs,
+  TOUCH_TERMS,
+  type WithTouchTerms,
+  writeHeaders,
+} from "../encoding/writes.ts";
 import type { Outgoing, Requester } from "../transport/request.ts";
 import { SessionRequester } from "../transport/session.ts";
 import { isStream, Upload } from "../transport/upload.ts";
@@ -116,6 +120,7 @@ import { changeNamespace, inNamespace, makeNamespace } from "./namespaces.ts";
 import { listKeys, listRequest, withPageSize } from "./pages.ts";
 import { countKeys, deleteRange } from "./prefix.ts";
 import { createToken, revokeToken } from "./tokens.ts";
+import { touch } from "./touch.ts";
 import { transact } from "./transact.ts";
 import { TransactionBuilder } from "./transaction-builder.ts";
 import { commit, readTogether } from "./transaction-requests.ts";
@@ -341,19 +346,25 @@ export class Client implements GyreClient {
   /** A delete has no body. */
   async #write(
     key: string,
-    options: PutOptions,
+    options: PutOptions & WithTouchTerms,
     headers: Record<string, string>,
     body?: Bytes | Blob | Upload,
   ): Promise<WriteResult> {
     const query = pick(options, "consistency", "w", "sloppy", "conflict", "ttl", "expires");
-    const response = await this.#onKey(key, options, query, {
-      method: body ? "PUT" : "DELETE",
-      kind: "write",
-      headers,
-      accept: [204],
-      timeoutMs: options.timeoutMs ?? (this.#defaults.hasTimeout ? undefined : longTimeoutMs(body)),
-      ...(body && { body }),
-    });
+    const response = await this.#onKey(
+      key,
+      options,
+      { ...query, ...options[TOUCH_TERMS] },
+      {
+        method: body ? "PUT" : "DELETE",
+        kind: "write",
+        headers,
+        accept: [204],
+        timeoutMs:
+          options.timeoutMs ?? (this.#defaults.hasTimeout ? undefined : longTimeoutMs(body)),
+        ...(body && { body }),
+      },
+    );
     return readWritten(response);
   }
 
@@ -365,11 +376,10 @@ export class Client implements GyreClient {
     return readSuccess(await this.#change(key, change, options), readSum);
   }
 
-  async touch(key: string, options: TouchOptions): Promise<TouchResult | undefined> {
-    if (options !== undefined) checkWrite(options);
-    refuseUnknown("touch", options, TOUCH_OPTIONS);
-    const response = await this.#change(key, { touch: true }, options);
-    return readSuccess(response, () => readTouched(response, key));
+  touch(key: string, options: TouchOptions): Promise<TouchResult | undefined> {
+    return touch(this.#defaults, this, key, options, () =>
+      this.#change(key, { touch: true, ifTtlBelow: options?.ifTtlBelow }, options),
+    );
   }
 
   getAndTouch(key: string, options = {} as TouchOptions): Promise<TouchedValue | undefined> {
@@ -464,7 +474,7 @@ export class Client implements GyreClient {
     options: CallOptions = {},
   ): Promise<Entries<Keys>> {
     refuseUnknown("getTogether", options, CALL_OPTIONS);
-    return (await readTogether(this.#defaults, this, keys, options)) as Entries<Keys>;
+    return (await readTogether(this.#defaults, this, keys, options)).entries as Entries<Keys>;
   }
 
   transact<const Keys extends readonly string[]>(
@@ -472,7 +482,7 @@ export class Client implements GyreClient {
     change: (entries: Entries<Keys>, transaction: TransactionOperations) => unknown,
     options: CallOptions = {},
   ): Promise<TransactionResult | undefined> {
-    return transact(this.#defaults, this, keys, change, options);
+    return transact(this.#updater(), this, keys, change, options);
   }
 
   update(

@@ -10,20 +10,22 @@ import type {
   TransactionResult,
 } from "../contract/transaction-types.ts";
 import type { CallOptions } from "../contract/types.ts";
+import { TOUCHES } from "../contract/wire.ts";
 import { pickKnown } from "../encoding/inherited.ts";
 import type { Requester } from "../transport/request.ts";
 import { Attempts } from "./attempts.ts";
-import type { Defaults } from "./defaults.ts";
 import { isOwnError, isOwnGyreError } from "./own-errors.ts";
+import { versionOf, withExpiriesKept } from "./transact-touches.ts";
 import { type Draft, TransactionBuilder } from "./transaction-builder.ts";
 import { commit, readTogether } from "./transaction-requests.ts";
+import type { Updater } from "./update.ts";
 
 /** A commit takes up to four round trips between replicas, and a read two. */
 const READS_PER_COMMIT = 2;
 
 /** Nothing is repeated after a commit that may have taken effect, because that could apply `change` twice. */
 export async function transact<Keys extends readonly string[]>(
-  defaults: Defaults,
+  { defaults, read }: Updater,
   sender: Requester,
   keys: Keys,
   change: (entries: Entries<Keys>, transaction: TransactionOperations) => unknown,
@@ -42,15 +44,19 @@ export async function transact<Keys extends readonly string[]>(
    * So does the error for an expiry that was kept, which may only mean that its value has expired since the read.
    */
   let refused:
-    | { readonly etags: string; readonly result: TransactionResult | GyreError }
+    | { readonly version: string; readonly result: TransactionResult | GyreError }
     | undefined;
+  /** A node that has not heard of the cluster's version yet has refused to ignore touches. */
+  let isStrict = false;
+  const get = (key: string) =>
+    read(key, { ...call(), fresh: true }).catch(failBeforeCommit(call()));
   try {
     for (;;) {
-      const entries = await attempts.read(() =>
+      const reading = await attempts.read(() =>
         readTogether(defaults, steps, keys, call(), true).catch(failBeforeCommit(call())),
       );
-      const etags = entries.map(({ etag }) => etag).join();
-      if (refused?.etags === etags) {
+      const { entries, response } = reading;
+      if (refused && refused.version === versionOf(reading)) {
         if (refused.result instanceof GyreError) throw refused.result;
         return refused.result;
       }
@@ -62,25 +68,28 @@ export async function transact<Keys extends readonly string[]>(
       } finally {
         draft.isClosed = true;
       }
-      const all = [...draft.operations.values()];
-      if (all.every(({ op, key }) => op === "check" && keys.includes(key))) return undefined;
+      const added = [...draft.operations.values()];
+      if (added.every(({ op, key }) => op === "check" && keys.includes(key))) return undefined;
       const written = keys.filter((key) => draft.operations.get(key)?.op !== "check");
+      const ignoresTouches = response.headers.has(TOUCHES) && !isStrict;
+      const all = await withExpiriesKept(added, reading, ignoresTouches, get);
       if (!(await attempts.mayWrite(written))) continue;
       const kept = entries.find(
         ({ value }) => value && all.some(({ expires }) => expires === value.expires),
       );
       const result = await attempts
         .write(() => commit(defaults, steps, all, call()))
-        .catch(kept && returnInvalid(call()));
+        .catch(returnRepeatable(call(), kept !== undefined));
       if (result instanceof GyreError) {
-        refused = { etags, result };
+        if (result.status === 400) refused = { version: versionOf(reading), result };
+        else isStrict = true;
         attempts.afterRefusal({ key: kept?.key });
         continue;
       }
       if (result.ok) return result;
       const { key, reason } = result;
       const isConflict = keys.includes(key) && reason !== "out_of_range";
-      refused = isConflict ? undefined : { etags, result };
+      refused = isConflict ? undefined : { version: versionOf(reading), result };
       if (isConflict) await attempts.afterConflict(result, written.includes(key) ? key : undefined);
       else attempts.afterRefusal(result);
     }
@@ -97,10 +106,14 @@ function failBeforeCommit(call: CallOptions): (error: unknown) => never {
   };
 }
 
-/** Passes on any error but a 400 that has written nothing. */
-function returnInvalid(call: CallOptions): (error: unknown) => GyreError {
+/** Passes on any error but those after which another attempt may succeed. They have written nothing. */
+function returnRepeatable(
+  call: CallOptions,
+  hasKeptExpiry: boolean,
+): (error: unknown) => GyreError {
   return (error) => {
-    if (isOwnGyreError(error, call) && error.status === 400 && !error.indeterminate) return error;
+    if (!isOwnGyreError(error, call) || error.indeterminate) throw error;
+    if (error.code === "members_too_old" || (hasKeptExpiry && error.status === 400)) return error;
     throw error;
   };
 }

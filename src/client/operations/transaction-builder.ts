@@ -26,7 +26,10 @@ export interface WireOperation {
   readonly key: string;
   readonly ifMatch?: string;
   readonly ifNoneMatch?: string;
-  readonly expires?: number;
+  readonly ttl?: number;
+  readonly expires?: number | undefined;
+  readonly ignoreTouches?: boolean;
+  readonly keepTtl?: boolean;
 }
 
 /** What a builder fills, and its maker controls. */

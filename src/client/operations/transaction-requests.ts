@@ -16,6 +16,7 @@ import { errorOf, jsonOf } from "../transport/failures.ts";
 import type { Outgoing, Requester } from "../transport/request.ts";
 import type { Defaults } from "./defaults.ts";
 import { isForeign, isOwnGyreError } from "./own-errors.ts";
+import type { Reading } from "./transact-touches.ts";
 import type { WireOperation } from "./transaction-builder.ts";
 
 type Keyed = readonly Pick<WireOperation, "key">[];
@@ -57,14 +58,17 @@ export async function commit(
   }
 }
 
-/** `forUpdate` keeps a coalescing client's commit behind the reads that came before this one. */
+/**
+ * `forUpdate` keeps a coalescing client's commit behind the reads that came before this one. Such a read needs only the
+ * values to be of one instant, so touches do not delay it.
+ */
 export async function readTogether(
   { ids, numbers, namespace: usual }: Defaults,
   sender: Requester,
   keys: readonly string[],
   options: CallOptions,
   forUpdate?: true,
-): Promise<Entry[]> {
+): Promise<Reading> {
   if (!Array.isArray(keys as unknown)) throw wrongType("keys", keys, "an array");
   checkCall(options);
   const { namespace = usual } = options;
@@ -72,13 +76,14 @@ export async function readTogether(
     checkString("a key", key);
     return { op: "get", key };
   });
-  const request = transactionRequest(namespace, gets, {}, forUpdate);
+  const accept = forUpdate ? `${JSON_TYPE}; touches=ignore` : JSON_TYPE;
+  const request = transactionRequest(namespace, gets, { accept }, forUpdate);
   const response = await sender.send({ ...request, ...limitsOf(options) }).catch((error) => {
     throw explained(error, options);
   });
   const entries = readEntries(response, numbers, gets);
   ids.atomic.add(namespace);
-  return entries;
+  return { entries, response };
 }
 
 export function readEntries(response: HttpResponse, numbers: KeptNumbers, gets: Keyed): Entry[] {

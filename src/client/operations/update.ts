@@ -16,10 +16,11 @@ import type {
   UpdateOptions,
   UpdateResult,
 } from "../contract/types.ts";
-import { JSON_TYPE } from "../contract/wire.ts";
+import { DEFAULT_TTL, JSON_TYPE, TOUCHES } from "../contract/wire.ts";
 import { exactJson } from "../encoding/content.ts";
 import { pickKnown, withInherited } from "../encoding/inherited.ts";
 import { liveValues, readGetResponse } from "../encoding/responses.ts";
+import { TOUCH_TERMS, type WithTouchTerms } from "../encoding/writes.ts";
 import { Attempts } from "./attempts.ts";
 import type { Defaults } from "./defaults.ts";
 import { isOwnGyreError } from "./own-errors.ts";
@@ -105,6 +106,8 @@ async function repeatUpdate<Given, Next>(
   let lost: GyreError | undefined;
   /** A refusal of the write that may only mean that the value which was read has expired since. */
   let refused: { readonly etag: string; readonly error: unknown } | undefined;
+  /** A node that has not heard of the cluster's version yet has refused to ignore touches. */
+  let isStrict = false;
   for (;;) {
     const response = await attempts.read(() =>
       read(key, { ...call(), resolve, conflict, fresh: true }),
@@ -126,19 +129,21 @@ async function repeatUpdate<Given, Next>(
       context: got.context,
     };
     const encoded = value === null ? null : format.encode(value);
+    const terms = isStrict ? {} : touchTermsOf(given, response, value === null);
     let expires: number | undefined;
     try {
       if (value === null) {
         // The options may have a `ttl` for the other outcome. The server refuses that on a delete.
-        const deletion = { ...pickKnown(wanted, WRITE_OPTIONS), ...call() };
+        const deletion = { ...pickKnown(wanted, WRITE_OPTIONS), ...terms, ...call() };
         return { ...(await attempts.write(() => client.delete(key, deletion))), value: null };
       }
       const [old] = values;
-      expires = keptExpiry(old, response, write);
+      if (!terms[TOUCH_TERMS]) expires = keptExpiry(old, response, write);
       const { contentType = old?.contentType ?? format.contentType, metadata = old?.metadata } =
         write;
       const put = {
         ...wanted,
+        ...terms,
         contentType,
         metadata,
         expires: expires ?? write.expires,
@@ -152,11 +157,30 @@ async function repeatUpdate<Given, Next>(
         refused = { etag, error };
         continue;
       }
+      if (error.code === "members_too_old" && !isStrict) {
+        isStrict = true;
+        continue;
+      }
       if (!mayLose || error.code !== "precondition_failed") throw error;
       lost = error;
       await attempts.afterConflict({ ...error.problem, key }, key);
     }
   }
+}
+
+/**
+ * Lets the write pass the touches since the read, if the cluster can, and keep the expiry that they have set. An ETag
+ * of the caller's own is meant exactly, as that of a lock is.
+ */
+function touchTermsOf(
+  { ifMatch = "*", ifNoneMatch, ttl, expires }: UpdateOptions,
+  { headers, status }: HttpResponse,
+  isDelete: boolean,
+): WithTouchTerms {
+  if (status !== 200 || !headers.has(TOUCHES) || ifMatch !== "*" || ifNoneMatch) return {};
+  const isGiven = ttl !== undefined || expires !== undefined;
+  const keeps = !(isDelete || isGiven) && headers.get(DEFAULT_TTL) === "0";
+  return { [TOUCH_TERMS]: { ignoreTouches: true, keepTtl: keeps || undefined } };
 }
 
 /** The write would replace values that the function has not seen. */
@@ -179,7 +203,7 @@ function keptExpiry(
   options: PutOptions,
 ): number | undefined {
   if (!old?.expires || options.ttl !== undefined || options.expires !== undefined) return undefined;
-  const defaultTtl = headers.get("gyre-default-ttl");
+  const defaultTtl = headers.get(DEFAULT_TTL);
   if (defaultTtl === null)
     throw ownError(502, endpoint, {
       detail: `Cannot update an expiring value: the response of ${endpoint} lacks Gyre-Default-TTL. Let the proxy pass that header, or upgrade the node`,

@@ -36,7 +36,12 @@ export type Change =
       /** Applies only if the add creates the key. */
       readonly expiresAtMs: number;
     }
-  | { readonly op: "touch"; readonly expiresAtMs: number }
+  | {
+      readonly op: "touch";
+      readonly expiresAtMs: number;
+      /** With at least this much lifetime left, the key stays as it is, and the result shows that state. */
+      readonly ifTtlBelowMs?: number | undefined;
+    }
   | { readonly op: "take" };
 
 /** `revision` and `etag` are those of the key after the change. A counter has revision 0 and no tag. */

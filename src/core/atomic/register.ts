@@ -11,12 +11,20 @@ import type { Sibling } from "../records/version.ts";
 import { type Content, TOMBSTONE, valueSibling } from "./columns.ts";
 import type { Effect } from "./ledger-codec.ts";
 import type { Change, OperationFailure, SlidingAdd } from "./operations.ts";
-import { etagOfRevision, nextRevision } from "./revision.ts";
+import { etagOfRevision, nextRevision, revisionOfEtag } from "./revision.ts";
 import { LOG_CONTENT_TYPE, slide, windowMetadata } from "./sliding-add.ts";
 import type { KeyOperation } from "./steps.ts";
+import {
+  hasLifetimeLeft,
+  isSameValueSince,
+  type Revised,
+  touchMark,
+  valueRevisionOf,
+} from "./touches.ts";
 import type { AtomicPut, AtomicWrite, Tags } from "./writes.ts";
 
 type Add = Extract<Change, { readonly op: "add" }>;
+type Touch = Extract<Change, { readonly op: "touch" }>;
 type Rest = Pick<Content, "contentType" | "metadata" | "expiresAtMs">;
 
 const NUMBER_CONTENT_TYPE = "text/plain";
@@ -30,12 +38,20 @@ export class Register {
   readonly #hasher: Hasher;
   readonly #ballot: number;
   readonly #time: AgreedTime;
+  readonly #marksTouches: boolean;
 
-  constructor(value: Sibling, hasher: Hasher, ballot: number, time: AgreedTime) {
+  constructor(
+    value: Sibling,
+    hasher: Hasher,
+    ballot: number,
+    time: AgreedTime,
+    marksTouches = false,
+  ) {
     this.value = value;
     this.#hasher = hasher;
     this.#ballot = ballot;
     this.#time = time;
+    this.#marksTouches = marksTouches;
   }
 
   /** The lowest revision that a change would get now. */
@@ -59,8 +75,8 @@ export class Register {
 
   /** What the operation would store. It changes nothing. */
   stage(operation: KeyOperation): Staged | OperationFailure {
-    const { change, ttlMs } = operation;
     const old = this.value;
+    const { change, ttlMs } = withTtlKept(operation, old);
     if (!conditionsHold(operation, old)) return conditionFailed(old);
     if (change.op === "put") return { ...change, ttlMs };
     if (change.op !== "add") return change;
@@ -79,8 +95,8 @@ export class Register {
   }
 
   write(write: AtomicWrite): Effect {
-    const change = withTtlStarted(write, this.#time.startMs);
     const old = this.value;
+    const change = withTtlStarted(withTtlKept(write, old), this.#time.startMs);
     if (!conditionsHold(write, old)) return conditionFailed(old);
     switch (change.op) {
       case "put":
@@ -94,11 +110,8 @@ export class Register {
         return this.#add(change);
       case "slide":
         return this.#slide(change);
-      case "touch": {
-        if (old.deleted) return { status: "absent" };
-        const { expiresAtMs } = change;
-        return { status: "touched", revision: this.#set({ ...old, expiresAtMs }), expiresAtMs };
-      }
+      case "touch":
+        return this.#touch(change);
       case "take": {
         if (old.deleted) return { status: "absent" };
         const { contentType, metadata } = old;
@@ -127,6 +140,17 @@ export class Register {
     return { status: "added", revision, value, expiresAtMs: rest.expiresAtMs };
   }
 
+  #touch({ expiresAtMs, ifTtlBelowMs }: Touch): Effect {
+    const old = this.value;
+    if (old.deleted) return { status: "absent" };
+    if (ifTtlBelowMs !== undefined && hasLifetimeLeft(old, ifTtlBelowMs, this.#time.startMs)) {
+      return { status: "touched", revision: old.stamp, expiresAtMs: old.expiresAtMs };
+    }
+    const bodyDigest = this.#marksTouches ? touchMark(valueRevisionOf(old)) : "";
+    const revision = this.#set({ ...old, expiresAtMs, bodyDigest });
+    return { status: "touched", revision, expiresAtMs };
+  }
+
   #slide(add: SlidingAdd): Effect {
     const old = this.value;
     const stored = old.deleted ? null : { bytes: bytesOf(old), metadata: old.metadata };
@@ -149,6 +173,12 @@ export class Register {
     this.value = valueSibling(this.#ballot, revision, content);
     return revision;
   }
+}
+
+function withTtlKept<Write extends AtomicWrite | KeyOperation>(write: Write, old: Sibling): Write {
+  const { change, touches } = write;
+  if (change.op !== "put" || touches?.keepsTtl !== true || old.deleted) return write;
+  return { ...write, change: { ...change, expiresAtMs: old.expiresAtMs }, ttlMs: 0 };
 }
 
 function withTtlStarted({ change, ttlMs }: AtomicWrite, startMs: number): AtomicWrite["change"] {
@@ -180,16 +210,23 @@ export function conditionFailed({ deleted, stamp }: Sibling): OperationFailure {
 }
 
 export function conditionsHold(
-  write: Pick<AtomicWrite, "ifMatch" | "ifNoneMatch" | "seenRevision">,
-  { deleted, stamp }: Pick<Sibling, "deleted" | "stamp">,
+  write: Pick<AtomicWrite, "ifMatch" | "ifNoneMatch" | "seenRevision" | "touches">,
+  value: Revised,
 ): boolean {
-  const { ifMatch, ifNoneMatch, seenRevision } = write;
+  const { ifMatch, ifNoneMatch, seenRevision, touches } = write;
+  const { deleted, stamp } = value;
   if (isStillMissing(ifMatch)) return deleted && stamp === seenRevision;
+  const isOnlyTouchedSince = (revision: number): boolean =>
+    touches?.areIgnored === true && isSameValueSince(revision, value);
   const matches = (wanted: Tags): boolean =>
     !deleted && ("any" in wanted || wanted.tags.includes(etagOfRevision(stamp)));
-  if (ifMatch !== null && !matches(ifMatch)) return false;
+  if (ifMatch !== null && !matches(ifMatch)) {
+    if ("any" in ifMatch || !ifMatch.tags.map(revisionOfEtag).some(isOnlyTouchedSince))
+      return false;
+  }
   if (ifNoneMatch !== null && matches(ifNoneMatch)) return false;
-  return seenRevision === null || seenRevision === stamp || (seenRevision === 0 && deleted);
+  if (seenRevision === null || seenRevision === stamp) return true;
+  return seenRevision === 0 ? deleted : isOnlyTouchedSince(seenRevision);
 }
 
 /** Null unless the bytes are a safe integer in decimal. */

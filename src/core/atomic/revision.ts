@@ -12,3 +12,9 @@ export function nextRevision(last: number, nowMs: number, ballot: number): numbe
 export function etagOfRevision(revision: number): string {
   return `"${revision}"`;
 }
+
+/** NaN for a tag that names no revision. */
+export function revisionOfEtag(etag: string): number {
+  const revision = Number(etag.slice(1, -1));
+  return etagOfRevision(revision) === etag ? revision : Number.NaN;
+}

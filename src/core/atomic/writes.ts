@@ -18,6 +18,14 @@ export interface AtomicRestore extends Omit<AtomicPut, "op"> {
   readonly revision: number;
 }
 
+/** How a write treats the touches since its client's read. */
+export interface TouchTerms {
+  /** `ifMatch` and `seenRevision` also hold if the key has only been touched since. */
+  readonly areIgnored: boolean;
+  /** A put keeps the expiry of the value that it replaces. Its own applies only if it creates the key. */
+  readonly keepsTtl: boolean;
+}
+
 export interface AtomicWrite {
   readonly change: AtomicPut | AtomicRestore | { readonly op: "delete" } | Change;
   readonly ifMatch: Tags | null;
@@ -31,4 +39,6 @@ export interface AtomicWrite {
    * `expiresAtMs`, which counts from its arrival, is then replaced.
    */
   readonly ttlMs: number;
+  /** Only from cluster version 9 on. */
+  readonly touches?: TouchTerms | undefined;
 }

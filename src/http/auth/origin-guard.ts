@@ -6,7 +6,7 @@ import { HttpProblem } from "../message/problem.ts";
 
 /** Listed explicitly: `*` does not cover requests with credentials, and old browsers do not support it. */
 const EXPOSED_HEADERS =
-  "Accept-Ranges, Age, Content-Length, Content-Range, Date, ETag, Gyre-Cluster, Gyre-Context, Gyre-Echo, Gyre-Ended-Grants, Gyre-Layout, Gyre-Majority, Gyre-Rate-Limit, Gyre-Revision, Gyre-Session, Gyre-Siblings, Gyre-Size, Gyre-Deleted-Siblings, Gyre-Acks, Gyre-Metadata, Gyre-Expires, Gyre-Default-Consistency, Gyre-Default-TTL, Gyre-Durability, Gyre-Timeout, Gyre-Tokens, Last-Modified, Retry-After, Server-Timing, WWW-Authenticate, X-Request-Id";
+  "Accept-Ranges, Age, Content-Length, Content-Range, Date, ETag, Gyre-Cluster, Gyre-Context, Gyre-Echo, Gyre-Ended-Grants, Gyre-Layout, Gyre-Majority, Gyre-Rate-Limit, Gyre-Revision, Gyre-Session, Gyre-Siblings, Gyre-Size, Gyre-Deleted-Siblings, Gyre-Acks, Gyre-Metadata, Gyre-Expires, Gyre-Default-Consistency, Gyre-Default-TTL, Gyre-Durability, Gyre-Timeout, Gyre-Tokens, Gyre-Touches, Last-Modified, Retry-After, Server-Timing, WWW-Authenticate, X-Request-Id";
 const ALLOWED_METHODS = "GET, HEAD, PUT, DELETE, POST";
 const ALLOWED_HEADERS =
   "Accept, Authorization, Content-Type, Gyre-Cluster, Gyre-Context, Gyre-Echo, Gyre-Issued, Gyre-Layout, Gyre-Metadata, Gyre-Sequence, Gyre-Session, Gyre-Timeout, Gyre-Write-Id, Idempotency-Key, If-Match, If-Modified-Since, If-None-Match, If-Range, If-Unmodified-Since, Last-Event-ID, Range";

@@ -12,7 +12,7 @@ import { invalid, type Refusal } from "../../service/refusal.ts";
 import type { WriteId } from "../../service/resent-adds.ts";
 import { metadataTooLong } from "../../service/writes.ts";
 import { parseIfMatch, parseIfNoneMatch } from "../request/entity-tags.ts";
-import { parseExpiry, parseInteger } from "../request/options.ts";
+import { parseExpiry, parseInteger, parseSeconds } from "../request/options.ts";
 import { parseWriteId } from "../request/write-id.ts";
 import { type BatchForm, Unfit } from "./batch-codec.ts";
 import type { BatchItem, CutOperation } from "./batch-cutter.ts";
@@ -29,20 +29,20 @@ type FieldsByKind<Kind extends string> = Readonly<Record<Kind, readonly string[]
 
 const BATCH_FIELDS: FieldsByKind<BatchItemInput["kind"]> = {
   get: GET_FIELDS,
-  put: [...WRITE_FIELDS, ...PUT_FIELDS],
-  delete: WRITE_FIELDS,
+  put: [...WRITE_FIELDS, ...PUT_FIELDS, "ignoreTouches", "keepTtl"],
+  delete: [...WRITE_FIELDS, "ignoreTouches"],
   add: [...WRITE_FIELDS, ...ADD_FIELDS],
-  touch: [...WRITE_FIELDS, ...EXPIRY_FIELDS],
+  touch: [...WRITE_FIELDS, ...EXPIRY_FIELDS, "ifTtlBelow"],
   take: WRITE_FIELDS,
 };
 
 /** Without retry fields: the headers of the request cover all of its operations. */
 const TRANSACTION_FIELDS: FieldsByKind<TransactionItemInput["kind"]> = {
   get: GET_FIELDS,
-  put: [...CONDITION_FIELDS, ...PUT_FIELDS],
-  delete: CONDITION_FIELDS,
-  add: [...CONDITION_FIELDS, ...ADD_FIELDS],
-  check: CONDITION_FIELDS,
+  put: [...CONDITION_FIELDS, ...PUT_FIELDS, "ignoreTouches", "keepTtl"],
+  delete: [...CONDITION_FIELDS, "ignoreTouches"],
+  add: [...CONDITION_FIELDS, ...ADD_FIELDS, "ignoreTouches"],
+  check: [...CONDITION_FIELDS, "ignoreTouches"],
 };
 
 /** Also refuses fields that this kind of operation does not have. @throws Refusal */
@@ -94,6 +94,14 @@ class HttpOperation {
 
   get ifNoneMatch(): EntityTags | null {
     return parseIfNoneMatch("ifNoneMatch", textField(this.item, "ifNoneMatch"));
+  }
+
+  get ignoreTouches(): boolean {
+    return switchField(this.item, "ignoreTouches");
+  }
+
+  get keepTtl(): boolean {
+    return switchField(this.item, "keepTtl");
   }
 
   get by(): number | null {
@@ -149,6 +157,10 @@ export class HttpBatchOperation extends HttpOperation implements BatchItemInput 
     return kindOf(this.item, BATCH_FIELDS);
   }
 
+  get ifTtlBelow(): number | null {
+    return parseSeconds("ifTtlBelow", secondsField(this.item, "ifTtlBelow"));
+  }
+
   get idempotencyKey(): string | null {
     return textField(this.item, "idempotencyKey");
   }
@@ -171,6 +183,13 @@ function textField(item: BatchItem, name: string): string | null {
   const value = givenField(item, name);
   if (value === undefined) return null;
   if (typeof value !== "string") throw invalid(`Cannot read "${name}": want a string`);
+  return value;
+}
+
+/** False when absent. @throws Refusal */
+function switchField(item: BatchItem, name: string): boolean {
+  const value = givenField(item, name) ?? false;
+  if (typeof value !== "boolean") throw invalid(`Cannot read "${name}": want true or false`);
   return value;
 }
 

@@ -10,7 +10,7 @@ import type { HttpRequest } from "../message/http-request.ts";
 import { BINDING_HEADER, KV_PREFIX } from "../message/paths.ts";
 import { HttpChangeInput } from "../request/key-input.ts";
 import { parseKeyPath } from "../request/key-path.ts";
-import { GET_OPTIONS, POST_OPTIONS } from "../routes/kv-routes.ts";
+import { GET_OPTIONS, POST_OPTIONS, PUT_OPTIONS } from "../routes/kv-routes.ts";
 
 export interface RequestedKey {
   readonly namespace: string;
@@ -18,7 +18,7 @@ export interface RequestedKey {
 }
 
 const METHODS = new Set(["GET", "HEAD", "PUT", "DELETE", "POST"]);
-const ALL_OPTIONS = [...new Set([...GET_OPTIONS, ...POST_OPTIONS])];
+const ALL_OPTIONS = [...new Set([...GET_OPTIONS, ...PUT_OPTIONS, ...POST_OPTIONS])];
 
 /** Null unless it names one key. A malformed key needs no home member: every member refuses it alike. */
 export function requestedKey(req: HttpRequest): RequestedKey | null {

@@ -73,6 +73,11 @@ export function keySchemas({ text, int, number, flag, any } = primitives()) {
     ...content,
     ...optional({ metadataText, etag: text, context: text, siblingCount: int, siblings, acks }),
     ...optional({ revision: int, number: int.describe("The sum of an add.") }),
+    valueRevision: int
+      .describe(
+        "From a transaction's get of a touched value: the revision that it was written with.",
+      )
+      .optional(),
     error: z.object({ code: text, detail: text, ...problemDetails() }).optional(),
   });
   return {
@@ -108,6 +113,7 @@ export function keySchemas({ text, int, number, flag, any } = primitives()) {
         ...optional({ metadataText, ttl: number, context: text }),
         ...optional({ ifMatch: text, ifNoneMatch: text, idempotencyKey: text }),
         ...optional({ sequence: int, issued: int, by: int, min: int, max: int }),
+        ...optional({ ifTtlBelow: number, ignoreTouches: flag, keepTtl: flag }),
       }).max(BATCH_OPS_MAX),
     }),
     BatchAnswer: z.object({ results }),
@@ -117,7 +123,7 @@ export function keySchemas({ text, int, number, flag, any } = primitives()) {
         key: text,
         ...content,
         ...optional({ metadataText, ttl: number, context: text, ifMatch: text, ifNoneMatch: text }),
-        ...optional({ by: int, min: int, max: int }),
+        ...optional({ by: int, min: int, max: int, ignoreTouches: flag, keepTtl: flag }),
       })
         .min(1)
         .max(TRANSACTION_KEYS_MAX),

@@ -109,6 +109,17 @@ export const PARAMETERS: Json = {
     },
   ),
   touch: query("touch", "Gives an atomic key the expiry of ttl or expires.", oneOf(["true"])),
+  ifTtlBelow: query(
+    "ifTtlBelow",
+    "With touch: changes nothing unless the value has fewer seconds left.",
+    { type: "number", minimum: 0 },
+  ),
+  ignoreTouches: query(
+    "ignoreTouches",
+    "If-Match and Gyre-Context also hold if the atomic key has only been touched since.",
+    BOOLEAN,
+  ),
+  keepTtl: query("keepTtl", "If the atomic key has a value, the new one gets its expiry.", BOOLEAN),
   take: query("take", "Returns the value of an atomic key, and deletes it.", oneOf(["true"])),
   prefix: query("prefix", "Only keys with this prefix."),
   start: query("start", "Only keys from this one on, inclusive."),
@@ -244,8 +255,9 @@ export const HEADERS: Json = {
   "Gyre-Expires": text("Unix seconds, if the value expires."),
   "Gyre-Default-Consistency": text("The namespace's default level, if it is one or local-quorum."),
   "Gyre-Default-TTL": text(
-    "With an expiry or siblings: the namespace's default TTL in seconds, or 0.",
+    "With an expiry, siblings or Gyre-Touches: the namespace's default TTL in seconds, or 0.",
   ),
+  "Gyre-Touches": text("`ignorable` if a write may have ignoreTouches and keepTtl."),
   "Gyre-Durability": text("`process` if the node does not wait for fsync."),
   "Last-Modified": text("When the value was written, by its coordinator's clock."),
   "Server-Timing": text("Milliseconds spent in this node."),

@@ -85,6 +85,13 @@ export function parseExpiry(ttl: string | undefined, expires: string | undefined
   throw invalid(`Cannot read ttl=${ttl}: want seconds, such as 60 or 0.5, or 0 for never`);
 }
 
+/** Null when absent. @throws Refusal */
+export function parseSeconds(name: string, text: string | undefined): number | null {
+  if (text === undefined) return null;
+  if (SECONDS.test(text)) return Number(text);
+  throw invalid(`Cannot read ${name}=${text}: want seconds, such as 60 or 0.5`);
+}
+
 const INTEGER = /^(?:0|-?[1-9]\d*)$/;
 
 /** Decimal, without a plus sign, leading zeros, a fraction or an exponent. Null when absent. */

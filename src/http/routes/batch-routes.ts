@@ -34,6 +34,7 @@ import { parseQuery } from "../request/target.ts";
 import { WRITE_ID_HEADER } from "../request/write-id.ts";
 import { addDefaultConsistency } from "../response/default-consistency.ts";
 import { servedContentType } from "../response/representation.ts";
+import { addUpdateTerms } from "../response/update-terms.ts";
 import type { KeyParts, Route } from "./route.ts";
 
 export const BATCH_OPTIONS = ["consistency", "r", "w", "sloppy", "conflict"] as const;
@@ -73,6 +74,8 @@ export const BATCH_ROUTE: Route = {
     responses: {
       200: response("A result for each operation, in order.", jsonOrMsgpack("BatchAnswer"), [
         "Gyre-Default-Consistency",
+        "Gyre-Default-TTL",
+        "Gyre-Touches",
         "Gyre-Rate-Limit",
         "Gyre-Session",
         "Gyre-Layout",
@@ -125,6 +128,7 @@ function settingsHeaders({ deps }: KeyParts, namespace: string): HeaderRecord {
   const limit = settings.requestsPerSecondPerNode;
   if (limit !== null) headers["gyre-rate-limit"] = String(limit);
   addDefaultConsistency(headers, settings);
+  addUpdateTerms(headers, deps, { entry, settings });
   return headers;
 }
 

@@ -30,6 +30,7 @@ import {
   siblingJson,
   VALUE_CSP,
 } from "../response/representation.ts";
+import { addUpdateTerms } from "../response/update-terms.ts";
 import { jsonSegments } from "../response/value-source.ts";
 import type { KeyParts } from "./route.ts";
 
@@ -86,6 +87,7 @@ export class GetResponses {
     if (found.deletedSiblings > 0) headers["gyre-deleted-siblings"] = String(found.deletedSiblings);
     addAge(headers, read);
     addDefaultConsistency(headers, target.settings);
+    addUpdateTerms(headers, this.#deps, target);
     if (head.metadata !== null) headers["gyre-metadata"] = head.metadata;
     if (head.expires !== null) {
       headers["gyre-expires"] = head.expires;

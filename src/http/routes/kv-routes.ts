@@ -17,16 +17,20 @@ import type { KeyParts, Route } from "./route.ts";
 import { writeResponse } from "./write-responses.ts";
 
 export const GET_OPTIONS = ["key", "consistency", "r", "sloppy", "conflict", "stale"] as const;
-export const DELETE_OPTIONS = ["key", "consistency", "w", "sloppy", "conflict"] as const;
-export const PUT_OPTIONS = [...DELETE_OPTIONS, "ttl", "expires"] as const;
+const WRITE_OPTIONS = ["key", "consistency", "w", "sloppy", "conflict"] as const;
+export const DELETE_OPTIONS = [...WRITE_OPTIONS, "ignoreTouches"] as const;
+export const PUT_OPTIONS = [...DELETE_OPTIONS, "ttl", "expires", "keepTtl"] as const;
 export const POST_OPTIONS = [
-  ...PUT_OPTIONS,
+  ...WRITE_OPTIONS,
+  "ttl",
+  "expires",
   "add",
   "min",
   "max",
   "windowMs",
   "atMs",
   "touch",
+  "ifTtlBelow",
   "take",
 ] as const;
 
@@ -77,6 +81,7 @@ const VALUE_HEADERS = [
   "Gyre-Metadata",
   "Gyre-Expires",
   "Gyre-Default-TTL",
+  "Gyre-Touches",
   "Gyre-Default-Consistency",
   "Gyre-Revision",
   "Gyre-Size",
@@ -133,6 +138,8 @@ export const KV_ROUTES: readonly Route[] = [
         "context",
         "metadata",
         ...WRITE_CONDITIONS,
+        "ignoreTouches",
+        "keepTtl",
       ],
       body: BYTES,
       responses: { 204: response("Stored.", null, WRITE_HEADERS) },
@@ -156,7 +163,7 @@ export const KV_ROUTES: readonly Route[] = [
       tag: "Keys",
       summary: "Delete a value",
       description: "Writes a tombstone. Idempotent: the status is 204 even if the key was missing.",
-      parameters: [...KEY_PATH, ...WRITE_TERMS, "context", ...WRITE_CONDITIONS],
+      parameters: [...KEY_PATH, ...WRITE_TERMS, "context", ...WRITE_CONDITIONS, "ignoreTouches"],
       responses: { 204: response("Deleted.", null, WRITE_HEADERS.slice(1)) },
       problems: [400, 403, 404, 409, 412, 414, 422, 423, 429, 500, 503, 507],
     }),
@@ -196,7 +203,18 @@ function getOperation(id: string, summary: string, body: Json | null): Operation
 
 function changeOperation(): Operation {
   const headers = [...WRITE_HEADERS, "Gyre-Expires"];
-  const change = ["add", "min", "max", "windowMs", "atMs", "touch", "take", "ttl", "expires"];
+  const change = [
+    "add",
+    "min",
+    "max",
+    "windowMs",
+    "atMs",
+    "touch",
+    "ifTtlBelow",
+    "take",
+    "ttl",
+    "expires",
+  ];
   return {
     id: "changeKey",
     tag: "Keys",

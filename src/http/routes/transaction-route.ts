@@ -2,8 +2,10 @@
 
 import type { Caller } from "../../core/access/fair-shares.ts";
 import type { Permit } from "../../core/access/permit.ts";
+import { valueRevisionOf } from "../../core/atomic/touches.ts";
 import { TRANSACTION_BODY_BYTES_MAX, TRANSACTION_KEYS_MAX } from "../../core/base/limits.ts";
 import type { RetryFields, TransactionItemInput } from "../../service/inputs.ts";
+import type { Read } from "../../service/outcomes.ts";
 import type {
   TransactionConditionFailed,
   TransactionSource,
@@ -28,6 +30,7 @@ import { parseInteger, QueryOptions } from "../request/options.ts";
 import { SESSION_HEADER, withSession } from "../request/session.ts";
 import { parseQuery } from "../request/target.ts";
 import { parseWriteId, WRITE_ID_HEADER } from "../request/write-id.ts";
+import { addUpdateTerms } from "../response/update-terms.ts";
 import { BATCH_OPTIONS, readJson } from "./batch-routes.ts";
 import type { KeyParts, Route } from "./route.ts";
 
@@ -70,7 +73,7 @@ export const TRANSACTION_ROUTE: Route = {
       200: response(
         "The revision of a commit, or the results of gets.",
         jsonOrMsgpack("TransactionResponse"),
-        ["Gyre-Session", "Gyre-Layout", "Gyre-Durability"],
+        ["Gyre-Session", "Gyre-Layout", "Gyre-Durability", "Gyre-Default-TTL", "Gyre-Touches"],
       ),
     },
     problems: [400, 403, 404, 408, 409, 412, 413, 415, 422, 423, 429, 500, 503, 507],
@@ -92,10 +95,20 @@ async function transaction(parts: KeyParts, req: HttpRequest, permit: Permit): P
   const respond = (body: object) =>
     segmentsResponse(withSession(req, service, done.session), 200, headers, form.encode(body));
   if (done.kind === "read-together") {
-    return await respond({ results: done.reads.map((read) => readJson(parts, form, read)) });
+    const [first] = done.reads;
+    if (first !== undefined) addUpdateTerms(headers, parts.deps, first.target);
+    return await respond({ results: done.reads.map((read) => resultOf(parts, form, read)) });
   }
   if (config.durability === "process") headers["gyre-durability"] = "process";
   return await respond({ revision: form.fields.integer(done.revision), etag: done.etag });
+}
+
+/** A touched value also shows the revision that it was written with. */
+function resultOf(parts: KeyParts, form: BatchForm, read: Read): object {
+  const item = readJson(parts, form, read);
+  const [value] = read.found.chosen;
+  if (value === undefined || valueRevisionOf(value) === value.stamp) return item;
+  return { ...item, valueRevision: form.fields.integer(valueRevisionOf(value)) };
 }
 
 function formOf(req: HttpRequest): BatchForm {
@@ -115,6 +128,8 @@ function sourceOf(req: HttpRequest): TransactionSource {
   return {
     reads: new QueryOptions(query, "r"),
     writes: new QueryOptions(query, "w"),
+    // In Accept, because nodes that do not know a parameter ignore it there.
+    ignoresTouches: /;\s*touches=ignore\b/i.test(req.headers.get("accept") ?? ""),
     retry: retryFieldsOf(req),
     receive: (caller) => readOperations(req, caller, form),
     mayPredatePause: () => mayPredatePause(req),

@@ -1,14 +1,17 @@
 /** The fields that writes and steps share in the message pass. */
 import {
+  boolean,
   bytes,
   count,
   int,
   nullable,
+  optional,
   struct,
   text,
   type WireField,
 } from "../../cluster/peers/wire/wire-struct.ts";
 import type { RetryId } from "../../core/atomic/operations.ts";
+import type { TouchTerms } from "../../core/atomic/writes.ts";
 import { byteString, bytesFromByteString } from "../../core/base/bytes.ts";
 import {
   ATOMIC_VALUE_BYTES_MAX,
@@ -37,6 +40,8 @@ export const CONDITIONS = {
   ifNoneMatch: entityTags,
   seenRevision: nullable(count),
 };
+
+export const touches = optional(struct<TouchTerms>({ areIgnored: boolean, keepsTtl: boolean }));
 
 export const LEDGER_REFUSALS = {
   "sequence-outdated": {},

@@ -17,6 +17,7 @@ import {
 } from "../../cluster/peers/wire/wire-struct.ts";
 import type { AtomicOperation, AtomicResult, AtomicWrite } from "../../core/atomic/apply.ts";
 import { TOMBSTONE, valueSibling } from "../../core/atomic/columns.ts";
+import { touchMark, valueRevisionOf } from "../../core/atomic/touches.ts";
 import { WINDOW_MS_MAX } from "../../core/atomic/window-log.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { KEY_BYTES_MAX } from "../../core/base/limits.ts";
@@ -32,6 +33,7 @@ import {
   LEDGER_REFUSALS,
   retry,
   signed,
+  touches,
 } from "./forward-fields.ts";
 import { pending, STEP_RESULTS, step } from "./forward-steps.ts";
 import type { JobOutcome, JobRequest } from "./job.ts";
@@ -61,7 +63,7 @@ const write = struct<AtomicWrite>(
           atMs: nullable(count),
           expiresAtMs: count,
         },
-        touch: { expiresAtMs: count },
+        touch: { expiresAtMs: count, ifTtlBelowMs: optional(count) },
         take: {},
         restore: { ...content, expiresAtMs: count, revision: count },
       },
@@ -70,6 +72,7 @@ const write = struct<AtomicWrite>(
     ...CONDITIONS,
     retry,
     ttlMs: appended(count, 0),
+    touches,
   },
   FIELDS_MAX,
 );
@@ -118,6 +121,7 @@ const SIBLING = wireStruct({
   expiresAtMs: count,
   hi: count,
   lo: count,
+  valueRevision: optional(count),
 });
 
 const sibling = nested<Extract<AtomicResult, { status: "read" }>["value"]>(
@@ -129,10 +133,12 @@ const sibling = nested<Extract<AtomicResult, { status: "read" }>["value"]>(
         ballot: read.dot.counter,
         revision: read.stamp,
         value: read.value as Uint8Array,
+        valueRevision: read.bodyDigest === "" ? undefined : valueRevisionOf(read),
       }),
     decode: (fields) => {
-      const { ballot, revision, hi, lo, ...rest } = SIBLING.decode(fields);
-      const shown = { ...rest, valueBytes: rest.value.length, valueHash: { hi, lo } };
+      const { ballot, revision, hi, lo, valueRevision, ...rest } = SIBLING.decode(fields);
+      const bodyDigest = valueRevision === undefined ? "" : touchMark(valueRevision);
+      const shown = { ...rest, valueBytes: rest.value.length, valueHash: { hi, lo }, bodyDigest };
       return valueSibling(ballot, revision, rest.deleted ? TOMBSTONE : shown);
     },
   },

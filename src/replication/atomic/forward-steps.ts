@@ -27,6 +27,7 @@ import {
   CONDITIONS,
   LEDGER_REFUSALS,
   retry,
+  touches,
 } from "./forward-fields.ts";
 
 const id = asByteString(exactBytes(ATTEMPT_ID_BYTES));
@@ -43,6 +44,7 @@ export const operation = struct<KeyOperation>({
   change: union<"op", KeyOperation["change"]>("op", { ...CHANGES, check: {} }),
   ...CONDITIONS,
   ttlMs: count,
+  touches,
 });
 
 const failure = union<"status", OperationFailure>("status", {

@@ -9,7 +9,7 @@ import type { Failure, GetFound } from "./requests.ts";
 
 /** One key's part of a transaction. Its conditions and its TTL are those of a single atomic write. */
 export interface TransactionOperation
-  extends Pick<AtomicWrite, "ifMatch" | "ifNoneMatch" | "seenRevision" | "ttlMs"> {
+  extends Pick<AtomicWrite, "ifMatch" | "ifNoneMatch" | "seenRevision" | "ttlMs" | "touches"> {
   readonly key: Key;
   readonly change:
     | Extract<AtomicWrite["change"], { readonly op: "put" | "delete" | "add" }>
@@ -60,6 +60,8 @@ export type TransactOutcome = Committed | OperationRefused | Failure;
 export interface GetTogetherRequest {
   readonly namespace: NamespaceEntry;
   readonly keys: readonly Key[];
+  /** Only the values are of one instant, and not their expiries and revisions. Only from cluster version 9 on. */
+  readonly ignoresTouches?: true | undefined;
   readonly timeoutMs: number;
 }
 

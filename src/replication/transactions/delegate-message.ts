@@ -32,7 +32,7 @@ import type { WriteOutcome } from "./transaction.ts";
 
 /** What a request does with its keys. `operations` is in their order. */
 export type Work =
-  | { readonly kind: "read" }
+  | { readonly kind: "read"; readonly ignoresTouches?: true | undefined }
   | (Age & {
       readonly kind: "write";
       readonly retry: RetryId;
@@ -71,7 +71,7 @@ const REQUEST = wireStruct<Delegation>({
   id: text(64),
   keys: list(text(KEY_BYTES_MAX), TRANSACTION_KEYS_MAX),
   work: union<"kind", Work>("kind", {
-    read: {},
+    read: { ignoresTouches: onlyTrue },
     write: {
       arrivedMs: count,
       rank: count,

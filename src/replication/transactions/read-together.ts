@@ -1,4 +1,5 @@
 /** A read of several keys at one instant (rule 11 of docs/internals/transactions.md). */
+import { valueRevisionOf } from "../../core/atomic/touches.ts";
 import { assert } from "../../core/base/assert.ts";
 import type { Key } from "../../core/base/key.ts";
 import type { AtomicKeys } from "../atomic/atomic-keys.ts";
@@ -20,12 +21,16 @@ type Reads = readonly Decided<Read>[];
  * So if two passes agree, all keys had their values between the passes. If they differ in one key, the others are read
  * a third time. If these still agree, they had their values throughout the second pass, and so at the instant at which
  * that pass read the one key.
+ *
+ * With `ignoresTouches`, the same holds for the revisions at which the values were written. Otherwise two keys that
+ * are touched all the time would never agree.
  */
 export async function readTogether(
   atomic: AtomicKeys,
   keys: readonly Key[],
   budget: Budget,
   passesMax: number,
+  ignoresTouches = false,
 ): Promise<ReadOutcome | null> {
   const contended = { ...budget, isContended: true };
   let before: Reads | null = null;
@@ -41,7 +46,7 @@ export async function readTogether(
     const failure = outcomes.find((outcome) => outcome.status !== "decided");
     if (failure !== undefined) return passes > 0 && atomic.intents.isOver(budget) ? null : failure;
     const reads = outcomes.filter((outcome) => outcome.status === "decided");
-    const changed: number[] | null = before && changesBetween(before, reads);
+    const changed: number[] | null = before && changesBetween(before, reads, ignoresTouches);
     if (changed?.length === 0 || keys.length === 1) return { status: "read", reads };
     kept = changed?.length === 1 ? changed[0] : undefined;
     before = reads;
@@ -50,9 +55,10 @@ export async function readTogether(
 }
 
 /** The indexes of the keys whose revisions differ. */
-function changesBetween(a: Reads, b: Reads): number[] {
+function changesBetween(a: Reads, b: Reads, ignoresTouches: boolean): number[] {
   assert(a.length === b.length, "each pass must have all keys");
-  return a.flatMap(({ result }, at) =>
-    result.value.stamp === b[at]?.result.value.stamp ? [] : at,
-  );
+  const revisionsOf = (reads: Reads): number[] =>
+    reads.map(({ result: { value } }) => (ignoresTouches ? valueRevisionOf(value) : value.stamp));
+  const later = revisionsOf(b);
+  return revisionsOf(a).flatMap((revision, at) => (revision === later[at] ? [] : at));
 }

@@ -113,12 +113,20 @@ export class Transactions {
   }
 
   async getTogether(request: GetTogetherRequest): Promise<GetTogetherOutcome> {
-    const { keys } = request;
+    const { keys, ignoresTouches } = request;
     const budget = this.#budgetOf(request);
-    let outcome: WorkOutcome | null = await readTogether(this.#atomic, keys, budget, PASSES_MAX);
+    let outcome: WorkOutcome | null = await readTogether(
+      this.#atomic,
+      keys,
+      budget,
+      PASSES_MAX,
+      ignoresTouches,
+    );
     if (outcome === null) {
       this.#arbiter.noteContention(keys);
-      outcome = await this.#route(contended({ keys, work: { kind: "read" }, budget }));
+      outcome = await this.#route(
+        contended({ keys, work: { kind: "read", ignoresTouches }, budget }),
+      );
     }
     assert(outcome.status !== "committed" && outcome.status !== "refused", "a read writes nothing");
     return outcome.status === "read"
@@ -245,7 +253,7 @@ export class Transactions {
     const { release } = turn;
     const handOver = () => (mayHandOver && this.#handOver(task, turn)?.then(asWrite)) || null;
     try {
-      if (work.kind === "read") return await this.#read(task, release);
+      if (work.kind === "read") return await this.#read(task, release, work.ignoresTouches);
       const outcome = await this.#transactionOf(task, work, { release, handOver }).run();
       if (outcome.status !== "committed") return outcome;
       for (const { key, operation } of partsOf(keys, work)) {
@@ -259,9 +267,9 @@ export class Transactions {
   }
 
   /** If the keys change during its turn, the queue does not order their writers. Keeping the turn would not help. */
-  async #read(task: Task, release: () => void): Promise<WorkOutcome> {
+  async #read(task: Task, release: () => void, ignoresTouches?: true): Promise<WorkOutcome> {
     const read = (passesMax: number) =>
-      readTogether(this.#atomic, task.keys, task.budget, passesMax);
+      readTogether(this.#atomic, task.keys, task.budget, passesMax, ignoresTouches);
     const inTurn = await read(PASSES_MAX);
     release();
     return inTurn ?? (await read(Number.POSITIVE_INFINITY)) ?? this.#timeoutOf(task);

@@ -22,6 +22,7 @@ import type { ServiceParts } from "../parts.ts";
 import { allowKey, authorize } from "../permissions.ts";
 import { atOperation, invalid, Refusal } from "../refusal.ts";
 import type { KeyTarget } from "../targets.ts";
+import { touchTermsOf } from "../touches.ts";
 import { digest128, valueTooLarge } from "../value-intake.ts";
 import { contextOf, PutDraft } from "../writes.ts";
 
@@ -113,11 +114,12 @@ function prepare(
 ): PreparedOperation {
   const context = contextOf(parts, target, item);
   const { ifMatch = null, ifNoneMatch = null } = item;
-  const conditions = { context, ifMatch, ifNoneMatch };
+  const touches = touchTermsOf(parts, target, item);
+  const conditions = { context, ifMatch, ifNoneMatch, touches };
   const change = transactionChangeOf(parts, target, item, conditions);
   const ttlMs = "expiresAtMs" in change ? ttlMsOf(target, item) : 0;
   const seenRevision = context?.newestStamp ?? null;
-  const operation = { key: target.key, change, ifMatch, ifNoneMatch, seenRevision, ttlMs };
+  const operation = { key: target.key, change, ifMatch, ifNoneMatch, seenRevision, ttlMs, touches };
   return { target, conditions, operation, expiry: expiryAsked(item) };
 }
 

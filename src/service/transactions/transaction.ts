@@ -1,5 +1,6 @@
 /** Runs a transaction or a read of several keys, with each key under the rules of the single operation. */
 
+import { hasClusterVersion } from "../../cluster/members/new-features.ts";
 import type { Caller } from "../../core/access/fair-shares.ts";
 import type { Permit } from "../../core/access/permit.ts";
 import { ADMISSION_FINISH_PERCENT } from "../../core/base/limits.ts";
@@ -49,6 +50,8 @@ export interface TransactionInput extends NamespaceInput, Sender {
 export interface TransactionSource extends Arrival {
   readonly reads?: Options;
   readonly writes?: Options;
+  /** Gets need only the values to be of one instant. */
+  readonly ignoresTouches?: boolean;
   /** Gets ignore them. */
   readonly retry?: RetryFields;
   /** Receives all operations. The interface limits their size. */
@@ -133,10 +136,14 @@ export async function runTransaction(
 
 async function getTogether(
   parts: ServiceParts,
-  { view, session, targets, timeoutMs }: Admitted,
+  { view, source, session, targets, timeoutMs }: Admitted,
 ): Promise<ReadTogether | Refusal> {
   const keys = targets.map(({ key }) => key);
-  const done = await parts.store.getTogether({ namespace: view.entry, keys, timeoutMs });
+  const request = { namespace: view.entry, keys, timeoutMs };
+  const ignoresTouches = source.ignoresTouches === true && hasClusterVersion(parts.membership, 9);
+  const done = await parts.store.getTogether(
+    ignoresTouches ? { ...request, ignoresTouches } : request,
+  );
   if (done.status !== "ok") return refusalOfFailure(done, view.entry.name, "atomic");
   const reads = targets.map(
     (target, index): Read => ({

@@ -68,6 +68,28 @@ export const EVERYDAY_CASES = {
     same(Object(await errorOf(gyre.getAndTouch(key, { ttl: 60 }))).code, "method_not_allowed");
   },
 
+  "a session slides only below ifTtlBelow, and its updates keep the expiry": async ({
+    gyre,
+    key,
+  }: Direct) => {
+    const namespace = "transactions";
+    const slide = { namespace, ttl: 1800, ifTtlBelow: 900 };
+    same(
+      [await gyre.touch(key, slide), await gyre.getAndTouch(key, slide)],
+      [undefined, undefined],
+    );
+    for (const method of ["touch", "getAndTouch"] as const) {
+      const { etag } = await gyre.putJson(key, 0, { namespace, ttl: 600 });
+      const touched = await gyre[method](key, slide);
+      check(touched !== undefined && touched.etag !== etag, "the first touch writes", touched);
+      same((await gyre[method](key, slide))?.etag, touched.etag);
+      await gyre.updateJson(key, () => 1, { namespace });
+      await gyre.transact([key], (_, transaction) => transaction.putJson(key, 2), { namespace });
+      const after = await gyre.getAndTouch(key, slide);
+      same([after?.json(), after?.expires], [2, touched.expires]);
+    }
+  },
+
   "a transaction keeps the expiries that it has read": async ({ gyre, key }: Direct) => {
     const namespace = "transactions";
     const keys = [`${key}expiring`, `${key}forever`] as const;

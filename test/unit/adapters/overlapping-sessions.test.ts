@@ -149,7 +149,7 @@ claim("a touch of an object that was not loaded only lengthens a lifetime", asyn
 });
 
 claim(
-  "a request without an overlap writes once, and a touch that gains nothing not at all",
+  "a request without an overlap writes once, and a touch that gains little not at all",
   async (cluster) => {
     const { client, one } = await start(cluster, "cost");
     const requestsOf = async (end: "save" | "touch", changes?: object) => {
@@ -160,7 +160,10 @@ claim(
     };
     expect(await requestsOf("save", { page: 1 })).toBe(1);
     expect(await requestsOf("touch")).toBe(0);
-    await cluster.sleep(2_000);
+    // 1 % of the hour is 36 s.
+    await cluster.sleep(33_000);
+    expect(await requestsOf("touch")).toBe(0);
+    await cluster.sleep(4_000);
     expect(await requestsOf("touch")).toBe(1);
   },
 );
