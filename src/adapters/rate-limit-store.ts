@@ -115,7 +115,7 @@ function claimDefaultPrefix(
 ): TypeError | undefined {
   const { resets } = worldOf(client);
   const inUse = defaultsInUse.getOrInsertComputed(resets ?? globalThis, () => new Set());
-  const place = JSON.stringify([resets?.(), namespace, windowMs]);
+  const place = JSON.stringify([resets?.(), namespace, client.prefix, windowMs]);
   if (inUse.has(place))
     return new TypeError(
       `Cannot use the default prefix for a second limiter with a windowMs of ${windowMs}: they would share their counts. Give each store its own prefix, such as { prefix: "login:" }, or the same one to share them`,

@@ -94,6 +94,10 @@ export class Logouts {
   }
 
   async #markName(id: string): Promise<string> {
-    return await sideName(await this.#keys.nameOf(id), "logout");
+    return await sideName(
+      await this.#keys.nameOf(id),
+      "logout",
+      this.#keys.connection.client.prefix,
+    );
   }
 }

@@ -17,7 +17,7 @@ import type { BatchOperation, ListedKey } from "../../client/contract/types.ts";
 import { type Bytes, fromBase64 } from "../../client/contract/wire.ts";
 import { runBatches } from "./batches.ts";
 import type { Connection } from "./connection.ts";
-import { hashedName, headOfName, hexOf, isHashed, LINE_FEED } from "./names.ts";
+import { hashedName, headOfName, hexOf, isHashed, LINE_FEED, withoutDigest } from "./names.ts";
 
 /** The most that a node stores under one atomic key. */
 export const ATOMIC_BYTES_MAX = 64 * 1024;
@@ -102,7 +102,7 @@ export function chunkIn({ name, metadata }: ListedKey): ListedChunk | undefined 
   if (typeof rest !== "string" || !isHashed(name)) return undefined;
   const id = name.slice(-ID_DIGITS - INDEX_DIGITS, -INDEX_DIGITS);
   const writtenMs = Number.parseInt(id.slice(0, TIME_DIGITS), 16);
-  return { id, owner: headOfName(name) + rest, writtenMs };
+  return { id, owner: withoutDigest(name) + rest, writtenMs };
 }
 
 /** The chunks of one write. Methods reject with the client's errors, and may then have changed some chunks. */
@@ -113,7 +113,7 @@ export class Chunks {
   readonly #metadata: object;
 
   constructor(connection: Connection, owner: string, { id, bytes }: Manifest) {
-    const head = headOfName(owner);
+    const head = headOfName(owner, connection.client.prefix);
     this.#connection = connection;
     this.#bytes = bytes;
     this.#metadata = { [OWNER]: owner.slice(head.length) };

@@ -14,9 +14,9 @@ import {
   checkPrefix,
   contentOf,
   headOf,
-  headOfName,
   isHashed,
   nameOf,
+  withoutDigest,
   wrap,
   wrappedKey,
 } from "./names.ts";
@@ -64,7 +64,7 @@ export class Keyspace {
   constructor(options: KeyspaceOptions, adapter: Adapter) {
     this.connection = connect(options, adapter.entryPoint, { prefix: true, ...adapter.options });
     this.prefix = options.prefix ?? adapter.defaultPrefix;
-    checkPrefix(this.prefix);
+    checkPrefix(this.prefix, this.connection.client.prefix);
     this.values = new Values(this.connection, this.prefix, adapter.writesChunks ?? true);
   }
 
@@ -75,7 +75,7 @@ export class Keyspace {
 
   /** Also opens the keyspace. */
   async nameOf(key: string): Promise<string> {
-    const name = await nameOf(this.prefix, key);
+    const name = await nameOf(this.prefix, key, this.connection.client.prefix);
     await this.open();
     return name;
   }
@@ -183,7 +183,7 @@ export class Keyspace {
 
   async #clear(start: string, onWritten: () => void): Promise<void> {
     const isWithin = ({ name }: ListedKey): boolean =>
-      (isHashed(name) ? headOfName(name) : name).startsWith(this.prefix + start);
+      withoutDigest(name).startsWith(this.prefix + start);
     const { client, namespace, rateLimit } = this.connection;
     const pace = rateLimit.pace(BULK_SHARE);
     // A key that reads as deleted may still have a value beside its tombstone.
@@ -230,12 +230,12 @@ export class Keyspace {
     conflict: "latest" | "siblings" = "latest",
   ): AsyncGenerator<readonly ListedKey[], void, void> {
     const { client, namespace } = await this.open();
-    const options = { namespace, prefix: headOf(this.prefix + start), conflict };
+    const options = { namespace, prefix: headOf(this.prefix + start, client.prefix), conflict };
     for await (const { keys } of pagesOf(options, (wanted) => client.listPage(wanted))) yield keys;
   }
 
   #names(keys: readonly string[]): Promise<string[]> {
-    return Promise.all(keys.map((key) => nameOf(this.prefix, key)));
+    return Promise.all(keys.map((key) => nameOf(this.prefix, key, this.connection.client.prefix)));
   }
 
   async #overwrite(operations: readonly BatchOperation[], onWritten: () => void): Promise<void> {

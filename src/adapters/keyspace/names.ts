@@ -4,6 +4,8 @@
  *
  *   name  = head "#sha256:" hex(SHA-256(JSON(prefix + key)))
  *   value = JSON(key) LF content
+ *
+ * `outer` is the client's own prefix. It is no part of a name, but takes its room in the whole key.
  */
 import { wrongType } from "../../client/contract/checks.ts";
 import { refusePartialPrefix } from "../../client/contract/ranges.ts";
@@ -16,31 +18,32 @@ const HEAD_BYTES_MAX = 440;
 const PREFIX_BYTES_MAX = 256;
 const DIGEST = /#sha256:[0-9a-f]{64}$/;
 const LONE_SURROGATE = /\p{Surrogate}/u;
-const DIGEST_LENGTH = "#sha256:".length + 64;
 export const LINE_FEED = 10;
 
 /** @throws TypeError */
-export function checkPrefix(prefix: string): void {
+export function checkPrefix(prefix: string, outer: string): void {
   if (typeof prefix !== "string") throw wrongType("prefix", prefix, "a string");
-  if (LONE_SURROGATE.test(prefix) || toBytes(prefix).length > PREFIX_BYTES_MAX)
-    throw new TypeError(`Cannot use this prefix: want up to ${PREFIX_BYTES_MAX} bytes of UTF-8`);
+  if (LONE_SURROGATE.test(prefix) || toBytes(outer + prefix).length > PREFIX_BYTES_MAX)
+    throw new TypeError(
+      `Cannot use this prefix: want up to ${PREFIX_BYTES_MAX} bytes of UTF-8${outer && ", with that of the client"}`,
+    );
   // Clearing "app" would delete the keys of "apple".
   refusePartialPrefix(prefix);
 }
 
-export async function nameOf(prefix: string, key: string): Promise<string> {
+export async function nameOf(prefix: string, key: string, outer: string): Promise<string> {
   if (typeof key !== "string") throw wrongType("a key", key, "a string");
   const whole = prefix + key;
   const isLegal =
-    whole !== "" && !LONE_SURROGATE.test(whole) && toBytes(whole).length <= NAME_BYTES_MAX;
+    whole !== "" && !LONE_SURROGATE.test(whole) && toBytes(outer + whole).length <= NAME_BYTES_MAX;
   // A key that only looks hashed is hashed too, or it could address the value of another.
   if (isLegal && !isHashed(whole)) return whole;
-  return hashedName(headOf(whole), await digestOf(whole));
+  return hashedName(headOf(whole, outer), await digestOf(whole));
 }
 
 /** A name for the adapter's own data about `name`. No key leads to it. Listings skip it if it holds no LF. */
-export async function sideName(name: string, purpose: string): Promise<string> {
-  return hashedName(headOfName(name), await digestOf([name, purpose]));
+export async function sideName(name: string, purpose: string, outer: string): Promise<string> {
+  return hashedName(headOfName(name, outer), await digestOf([name, purpose]));
 }
 
 async function digestOf(value: unknown): Promise<string> {
@@ -58,8 +61,13 @@ export function hashedName(head: string, digits: string): string {
 }
 
 /** The head of the key that has this name. */
-export function headOfName(name: string): string {
-  return isHashed(name) ? name.slice(0, -DIGEST_LENGTH) : headOf(name);
+export function headOfName(name: string, outer: string): string {
+  return isHashed(name) ? withoutDigest(name) : headOf(name, outer);
+}
+
+/** The head of a hashed name. Any other name is returned whole. */
+export function withoutDigest(name: string): string {
+  return name.replace(DIGEST, "");
 }
 
 export function isHashed(name: string): boolean {
@@ -67,9 +75,10 @@ export function isHashed(name: string): boolean {
 }
 
 /** The start that the names of all keys which begin with `text` have in common. */
-export function headOf(text: string): string {
+export function headOf(text: string, outer: string): string {
   const [wellFormed = ""] = text.split(LONE_SURROGATE, 1);
-  const { read } = new TextEncoder().encodeInto(wellFormed, new Uint8Array(HEAD_BYTES_MAX));
+  const room = new Uint8Array(HEAD_BYTES_MAX - toBytes(outer).length);
+  const { read } = new TextEncoder().encodeInto(wellFormed, room);
   return wellFormed.slice(0, read);
 }
 

@@ -22,12 +22,14 @@ export async function probe(
   { client, namespace }: Connection,
   name: string,
 ): Promise<Stat | undefined | "unknown"> {
+  const key = client.prefix + name;
   const response = await (client as Pick<Requester, "send">).send({
     method: "GET",
-    target: withQuery(keyPath(namespace, name), { conflict: "latest" }),
+    target: withQuery(keyPath(namespace, key), { conflict: "latest" }),
     headers: { range: "bytes=0-0" },
     repeatable: true,
     kind: "lookup",
+    reads: { namespace, keys: [key] },
     fresh: true,
     accept: [200, 206, 404, 416],
   });

@@ -334,7 +334,9 @@ export class Values {
   async #sweepNextPage(name: string): Promise<void> {
     const { client, namespace } = this.#connection;
     for (let pages = 0; pages < SWEEP_PAGES_MAX; pages++) {
-      const { start, cursor } = this.#sweepFrom ?? { start: headOfName(name) || undefined };
+      const { start, cursor } = this.#sweepFrom ?? {
+        start: headOfName(name, client.prefix) || undefined,
+      };
       // A cursor expires, so it is tried once, and kept only while there is no later key to start from.
       this.#sweepFrom = { start };
       const page = await client.listPage({ namespace, prefix: this.#prefix, start, cursor });

@@ -21,7 +21,7 @@ const OPTIONS: Known<GetOrSetOptions> = { ...CALL_OPTIONS, ttl: true };
 
 interface Context extends Link {
   readonly endpoints: readonly string[];
-  readonly prefix?: string;
+  readonly prefix: string;
   /** Undefined in a Worker. */
   readonly turns: unknown;
 }

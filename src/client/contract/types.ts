@@ -9,6 +9,7 @@ import type { TransactionMethods } from "./transaction-types.ts";
 import type { GyreValue, PutValue, Readable } from "./value.ts";
 import type { MirrorOptions, OpenMirror, WatchEvent, WatchOptions } from "./watch-types.ts";
 import type { ByteStream } from "./wire.ts";
+import type { WithOptions } from "./with-options.ts";
 
 export type { CallOptions, GyreValue, NamespaceKind, PutValue };
 
@@ -79,6 +80,8 @@ export type Routing = (options: never) => unknown;
 export interface GyreClient extends CacheMethods, TokenMethods, TransactionMethods {
   /** The namespace of calls that name none. */
   readonly namespace: string;
+  /** What `with` has put before every key. Otherwise empty. */
+  readonly prefix: string;
   /** The timeout of calls that name none, in ms. */
   readonly timeoutMs: number;
   /** Needs the right `admin`. A taken name rejects with `namespace_exists`, or as in `ensureNamespace`. */
@@ -185,11 +188,17 @@ export interface GyreClient extends CacheMethods, TokenMethods, TransactionMetho
    * one at a time, and each timeout starts when its request does. Pass a token to resume a session.
    */
   session(token?: string): GyreSession;
+  /**
+   * A client that reaches only the keys with a prefix, and takes and shows them without it. It refuses `send` and
+   * administration. It shares this client's connections, token and session, so make one for each request if you like.
+   */
+  with(options: WithOptions): GyreClient;
 }
 
 export interface GyreSession extends GyreClient {
   /** Pass this to `session()` to resume the session elsewhere. Null before the first response. */
   readonly token: string | null;
+  with(options: WithOptions): GyreSession;
 }
 
 export type ConsistencyName = "one" | "local-quorum" | "quorum" | "each-quorum" | "all";

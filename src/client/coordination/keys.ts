@@ -8,9 +8,11 @@ export type Found = Extract<GetResult, { readonly status: "found" }>;
 const KEY_BYTES_MAX = 512;
 
 /** Undefined if the key has no room for the suffix. */
-export function sideKeyOf(key: string, suffix: string): string | undefined {
+export function sideKeyOf(client: GyreClient, key: string, suffix: string): string | undefined {
   const sideKey = `${key}#${suffix}`;
-  return new TextEncoder().encode(sideKey).length > KEY_BYTES_MAX ? undefined : sideKey;
+  return new TextEncoder().encode(client.prefix + sideKey).length > KEY_BYTES_MAX
+    ? undefined
+    : sideKey;
 }
 
 /** Undefined if the key is missing. */

@@ -29,7 +29,7 @@ export class Reservation {
 
   constructor(claim: Claim, id: number) {
     this.#claim = claim;
-    this.#key = sideKeyOf(claim.key, "next");
+    this.#key = sideKeyOf(claim.client, claim.key, "next");
     this.#id = String(id);
     this.#startMs = claim.clock.nowMs();
   }

@@ -74,7 +74,7 @@ export class WindowKeys {
       const got = await read(this.#client, key, call());
       if (got) return this.owns(got.value) ? got : undefined;
     }
-    const keys = [key, sideKeyOf(key, this.#name) ?? []].flat();
+    const keys = [key, sideKeyOf(this.#client, key, this.#name) ?? []].flat();
     const gets = keys.map((each) => ({ op: "get", key: each }) as const);
     const results = await this.#client.batch(gets, call());
     if (results.every(({ error }) => error?.["code"] === "not_found")) return {};
@@ -87,7 +87,7 @@ export class WindowKeys {
    * `proof` is a request under way that only an atomic namespace accepts, which saves looking up the kind.
    */
   async update(key: string, change: Change, call: Call, proof?: Promise<unknown>): Promise<string> {
-    const sideKey = sideKeyOf(key, this.#name);
+    const sideKey = sideKeyOf(this.#client, key, this.#name);
     const readSide = () => read(this.#client, sideKey, call());
     // These run beside the first get.
     const checked = proof ?? this.checkKind(call);

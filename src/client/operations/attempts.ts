@@ -133,7 +133,7 @@ export class Attempts {
   }
 
   #idOf(key: string): string {
-    return `${this.#namespace}/${key}`;
+    return `${this.#namespace}/${this.#defaults.prefix}${key}`;
   }
 
   #leave(timing?: Timing): void {

@@ -1,5 +1,6 @@
 /** Implements GyreClient.batch. */
 
+import { withWholeKeys } from "../confinement/keys.ts";
 import { checkNamespace, wrongType } from "../contract/checks.ts";
 import type { HttpResponse } from "../contract/http.ts";
 import { refuseUnknown } from "../contract/known-options.ts";
@@ -46,16 +47,16 @@ export async function sendBatch(
   operations: readonly BatchOperation[],
   options: BatchOptions,
 ): Promise<readonly BatchResult[]> {
-  const { ids, written, numbers, pacer } = defaults;
+  const { ids, written, numbers, pacer, prefix } = defaults;
   const namespace = options.namespace ?? defaults.namespace;
   const writes = operations.filter((operation) => operation.op !== "get");
-  for (const { key } of writes) written.add(namespace, key);
+  for (const { key } of withWholeKeys(prefix, writes)) written.add(namespace, key);
   // One id serves all operations. It would override a key of the caller's.
   const needsId = writes.length > 0 && writes.every((each) => each.idempotencyKey === undefined);
   const leftMs = pacer.countdown(options.timeoutMs);
   const send = (some: readonly BatchOperation[], issuedMs?: number): Promise<HttpResponse> => {
     const request = {
-      ...batchRequest(namespace, some, options),
+      ...batchRequest(namespace, withWholeKeys(prefix, some), options),
       ...(issuedMs && { timeoutMs: leftMs() }),
     };
     const sent = needsId ? ids.send(sender, namespace, request, issuedMs) : sender.send(request);

@@ -1,4 +1,5 @@
 /** Implements GyreClient.getMany: batches of gets, and a single get wherever a batch cannot say the same. */
+import { withWholeKeys } from "../confinement/keys.ts";
 import { checkCall, checkFunction, wrongType } from "../contract/checks.ts";
 import { refuseUnknown } from "../contract/known-options.ts";
 import { READ_OPTIONS } from "../contract/option-names.ts";
@@ -84,7 +85,10 @@ async function readInBatch(
   const { namespace, resolve, r } = options;
   const conflict = options.conflict ?? (resolve ? "siblings" : undefined);
   const gets = keys.map((key) => ({ op: "get", key }) as const);
-  const batch = batchRequest(namespace, gets, { ...options, conflict });
+  const batch = batchRequest(namespace, withWholeKeys(defaults.prefix, gets), {
+    ...options,
+    conflict,
+  });
   const request = { ...batch, target: withQuery(batch.target, { r }) };
   const response = await inNamespace(client.send(request), defaults.kindOf(namespace), request);
   const items = itemsOf(response, keys.length);

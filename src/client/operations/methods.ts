@@ -1,6 +1,8 @@
 /** The methods of a client and of a session: each checks its arguments, sends a request and reads the response. */
 
 import { getOrSet } from "../cache/get-or-set.ts";
+import { confine } from "../confinement/guard.ts";
+import { wholeKey } from "../confinement/keys.ts";
 import type { GetOrSetOptions } from "../contract/cache-types.ts";
 import {
   cannotUse,
@@ -87,11 +89,11 @@ import {
   REVISION,
   withQuery,
 } from "../contract/wire.ts";
+import type { WithOptions } from "../contract/with-options.ts";
 import { limitsOf, pick, pickKnown, withInherited } from "../encoding/inherited.ts";
 import {
   liveValues,
   readGetResponse,
-  readJson,
   readStream,
   readSuccess,
   readSum,
@@ -112,12 +114,12 @@ import { isStream, Upload } from "../transport/upload.ts";
 import { openMirror } from "../watch/mirror.ts";
 import { watch } from "../watch/watch.ts";
 import { runBatch } from "./batch.ts";
-import type { Defaults } from "./defaults.ts";
+import { type Defaults, narrowDefaults } from "./defaults.ts";
 import { getAndTouch } from "./get-and-touch.ts";
 import { getMany } from "./get-many.ts";
 import { valuePage } from "./list-values.ts";
 import { changeNamespace, inNamespace, makeNamespace } from "./namespaces.ts";
-import { listKeys, listRequest, withPageSize } from "./pages.ts";
+import { listKeys, requestPage, withPageSize } from "./pages.ts";
 import { countKeys, deleteRange } from "./prefix.ts";
 import { createToken, revokeToken } from "./tokens.ts";
 import { touch } from "./touch.ts";
@@ -149,18 +151,21 @@ const REQUEST_FIELDS: Known<Outgoing> = {
   accept: true,
   kind: false,
   subject: false,
+  reads: false,
   partOf: false,
   urgent: false,
 };
 
 export class Client implements GyreClient {
   readonly namespace: string;
+  readonly prefix: string;
   readonly timeoutMs: number;
   readonly #requester: Requester;
   readonly #defaults: Defaults;
 
   constructor(requester: Requester, defaults: Defaults) {
     this.namespace = defaults.namespace;
+    this.prefix = defaults.prefix;
     this.timeoutMs = defaults.timeoutMs;
     this.#requester = requester;
     this.#defaults = defaults;
@@ -187,7 +192,12 @@ export class Client implements GyreClient {
   }
 
   session(token?: string): GyreSession {
-    return new Session(this.#defaults, token ?? null);
+    return new Session(new SessionRequester(this.#defaults.pacer, token ?? null), this.#defaults);
+  }
+
+  with(options: WithOptions): GyreClient {
+    const defaults = narrowDefaults(this.#defaults, options);
+    return new Client(defaults.pacer, defaults);
   }
 
   createNamespace(name: string, options: NamespaceOptions = {}): Promise<Namespace> {
@@ -265,20 +275,22 @@ export class Client implements GyreClient {
       },
       kind: "get",
       accept: ifNoneMatch ? [200, 300, 304, 404] : [200, 300, 404],
-      fresh: fresh || this.#defaults.written.has(this.#namespace(options), key),
+      fresh:
+        fresh || this.#defaults.written.has(this.#namespace(options), wholeKey(this.prefix, key)),
       ...mode,
     });
   }
 
   /** Sends a request on one key, and notes whether its namespace is atomic. */
   async #onKey(
-    key: string,
+    given: string,
     options: WriteOptions,
     query: Query,
     { forUpdate, ...fields }: KeyRequest,
   ): Promise<HttpResponse> {
     const { ids, kindOf, written } = this.#defaults;
     const namespace = this.#namespace(options);
+    const key = wholeKey(this.prefix, given);
     const isGet = fields.kind === "get";
     const request = {
       target: withQuery(keyPath(namespace, key), query),
@@ -413,18 +425,8 @@ export class Client implements GyreClient {
     checkList(given);
     refuseUnknown("listPage", given, PAGE_OPTIONS);
     const options = withPageSize(given);
-    const fetchPage = (wanted: ListPageOptions): Promise<ListPage> => this.#fetchPage(wanted);
-    return await (options.values ? valuePage(this, options, fetchPage) : fetchPage(options));
-  }
-
-  async #fetchPage(options: ListPageOptions): Promise<ListPage> {
-    const namespace = this.#namespace(options);
-    const response = await inNamespace(
-      this.send(listRequest(namespace, options)),
-      this.#defaults.kindOf(namespace),
-      limitsOf(options),
-    );
-    return readJson(response, this.#defaults.numbers, "keys") as ListPage;
+    const page = (wanted: ListPageOptions) => requestPage(this.#defaults, this, wanted);
+    return await (options.values ? valuePage(this, options, page) : page(options));
   }
 
   list(options: ListValuesOptions): AsyncGenerator<ListedValue, void, void>;
@@ -516,11 +518,17 @@ function isBlob(value: unknown): value is Blob {
 
 class Session extends Client implements GyreSession {
   readonly #sender: SessionRequester;
+  readonly #defaults: Defaults;
 
-  constructor(defaults: Defaults, token: string | null) {
-    const sender = new SessionRequester(defaults.pacer, token);
-    super(sender, defaults);
+  constructor(sender: SessionRequester, defaults: Defaults, requester: Requester = sender) {
+    super(requester, defaults);
     this.#sender = sender;
+    this.#defaults = defaults;
+  }
+
+  override with(options: WithOptions): GyreSession {
+    const defaults = narrowDefaults(this.#defaults, options);
+    return new Session(this.#sender, defaults, confine(this.#sender, defaults));
   }
 
   get token(): string | null {

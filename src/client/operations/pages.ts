@@ -1,12 +1,16 @@
 /** Lists: the request for a page, and the iteration over all pages. */
 
+import { ownKey } from "../confinement/keys.ts";
 import { cannotUse, checkList, checkType } from "../contract/checks.ts";
 import { refuseUnknown } from "../contract/known-options.ts";
 import { LIST_OPTIONS, PAGE_OPTIONS } from "../contract/option-names.ts";
 import type { ListedKey, ListOptions, ListPage, ListPageOptions } from "../contract/types.ts";
 import { namespacePath, withQuery } from "../contract/wire.ts";
 import { limitsOf, pick, pickKnown, withInherited } from "../encoding/inherited.ts";
-import type { Outgoing } from "../transport/request.ts";
+import { readJson } from "../encoding/responses.ts";
+import type { Outgoing, Requester } from "../transport/request.ts";
+import type { Defaults } from "./defaults.ts";
+import { inNamespace } from "./namespaces.ts";
 import { isOwnGyreError } from "./own-errors.ts";
 
 /** A node refuses a larger page. */
@@ -59,7 +63,29 @@ function checkCount(name: string, count: number | undefined, min: number): void 
     throw cannotUse(`${count} as ${name}: want a whole number from ${min}`);
 }
 
-export function listRequest(namespace: string, options: ListPageOptions): Outgoing {
+/** REQUIRES: the options come from `withPageSize`. */
+export async function requestPage(
+  defaults: Defaults,
+  sender: Requester,
+  options: ListPageOptions,
+): Promise<ListPage> {
+  const { prefix, numbers } = defaults;
+  const namespace = options.namespace ?? defaults.namespace;
+  const request = listRequest(namespace, prefix ? withWholeRange(prefix, options) : options);
+  const response = await inNamespace(sender.send(request), defaults.kindOf(namespace), request);
+  const page = readJson(response, numbers, "keys") as ListPage;
+  if (prefix === "") return page;
+  return { ...page, keys: page.keys.map((key) => ({ ...key, name: ownKey(prefix, key.name) })) };
+}
+
+/** A node lists only keys with `prefix`, whatever the bounds are. */
+function withWholeRange(prefix: string, options: ListPageOptions): ListPageOptions {
+  const whole = (bound: string | undefined) => (bound === undefined ? bound : prefix + bound);
+  const { start, end } = options;
+  return { ...options, prefix: whole(options.prefix ?? ""), start: whole(start), end: whole(end) };
+}
+
+function listRequest(namespace: string, options: ListPageOptions): Outgoing {
   const query = pick(
     options,
     "prefix",
@@ -80,6 +106,7 @@ export function listRequest(namespace: string, options: ListPageOptions): Outgoi
     target,
     repeatable: true,
     kind: "lookup",
+    reads: { namespace, keys: [options.prefix ?? ""] },
     accept: [200],
     ...limitsOf(options),
   };

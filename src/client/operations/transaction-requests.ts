@@ -1,6 +1,7 @@
 /** The two requests of /v1/transaction: a commit, and a read of several keys. */
 
 import type { KeptNumbers } from "../../core/encoding/json-numbers.ts";
+import { withWholeKeys } from "../confinement/keys.ts";
 import { checkCall, checkString, checkWrite, fieldsOf, wrongType } from "../contract/checks.ts";
 import { adviseKind, reword } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
@@ -26,7 +27,7 @@ type Keyed = readonly Pick<WireOperation, "key">[];
  * So if an earlier attempt may have been executed, the error says so, whatever the last node has responded.
  */
 export async function commit(
-  { ids, written, namespace: usual }: Defaults,
+  { ids, written, prefix, namespace: usual }: Defaults,
   sender: Requester,
   operations: readonly WireOperation[],
   options: CommitOptions,
@@ -35,10 +36,11 @@ export async function commit(
   refuseUnknown("commit", options, COMMIT_OPTIONS);
   checkWrite(options);
   const { namespace = usual, idempotencyKey, issuedMs } = options;
-  for (const { op, key } of operations) if (op !== "check") written.add(namespace, key);
+  const whole = withWholeKeys(prefix, operations);
+  for (const { op, key } of whole) if (op !== "check") written.add(namespace, key);
   const retryHeaders = writeHeaders(pickKnown(options, COMMIT_OPTIONS));
   const request = {
-    ...transactionRequest(namespace, operations, retryHeaders),
+    ...transactionRequest(namespace, whole, retryHeaders),
     ...limitsOf(options),
   };
   try {
@@ -63,7 +65,7 @@ export async function commit(
  * values to be of one instant, so touches do not delay it.
  */
 export async function readTogether(
-  { ids, numbers, namespace: usual }: Defaults,
+  { ids, numbers, prefix, namespace: usual }: Defaults,
   sender: Requester,
   keys: readonly string[],
   options: CallOptions,
@@ -77,7 +79,7 @@ export async function readTogether(
     return { op: "get", key };
   });
   const accept = forUpdate ? `${JSON_TYPE}; touches=ignore` : JSON_TYPE;
-  const request = transactionRequest(namespace, gets, { accept }, forUpdate);
+  const request = transactionRequest(namespace, withWholeKeys(prefix, gets), { accept }, forUpdate);
   const response = await sender.send({ ...request, ...limitsOf(options) }).catch((error) => {
     throw explained(error, options);
   });

@@ -1,5 +1,6 @@
 /** Sends a batch as one request for each owner of its keys. */
 
+import { wholeKey } from "../confinement/keys.ts";
 import { type ClientError, GyreError } from "../contract/errors.ts";
 import type { BatchOperation, BatchOptions, BatchResult } from "../contract/types.ts";
 import { Result } from "../encoding/content.ts";
@@ -42,11 +43,11 @@ export async function sendSplit(
 /** The indexes of each owner's operations. Empty for a batch that a node may refuse as a whole, as it still should. */
 function partsOf(
   router: Router,
-  { ids }: Defaults,
+  { ids, prefix }: Defaults,
   namespace: string,
   operations: readonly BatchOperation[],
 ): number[][] {
-  const keys = operations.map(({ key }) => key);
+  const keys = operations.map(({ key }) => wholeKey(prefix, key));
   const hasDuplicates = !ids.atomic.has(namespace) && new Set(keys).size < keys.length;
   if (keys.length > BATCH_OPS_MAX || hasDuplicates) return [];
   const isGet = operations.every(({ op }) => op === "get");

@@ -63,6 +63,8 @@ export interface Outgoing extends Omit<HttpRequest, "body"> {
     /** The read of an update, which needs the header Gyre-Default-Ttl if the value expires. */
     readonly forUpdate?: true | undefined;
   };
+  /** The key or the prefix that a lookup reads, if any. Only the guard of `with` needs it. */
+  readonly reads?: Outgoing["subject"];
   /** The same object for all requests of a `transact`, which share its timeout. The queue writes to it. */
   readonly partOf?: { hasWaited: boolean };
   /** The renewal of a lease. No queue or budget limits it, and no pause takes over a quarter of its remaining time. */

@@ -1,5 +1,6 @@
 /** One connection of a watch: sends the request, and turns the stream into events. */
 import { type KeptNumbers, parseJson } from "../../core/encoding/json-numbers.ts";
+import { ownKey } from "../confinement/keys.ts";
 import { GyreConnectionError, GyreError, isClientError } from "../contract/errors.ts";
 import type { ClientWorld, HttpResponse } from "../contract/http.ts";
 import type { WatchEvent, WatchPut } from "../contract/watch-types.ts";
@@ -32,6 +33,8 @@ export interface Connection extends Link {
   readonly needsAge?: boolean;
   readonly lastEventId: string | undefined;
   readonly numbers: KeptNumbers;
+  /** The client's. Events have their keys without it. */
+  readonly prefix: string;
   /** How long the server may send nothing from now on. It is asked again after each event. */
   readonly silenceMs: () => number;
   readonly signal: AbortSignal;
@@ -68,7 +71,7 @@ export async function* connect(connection: Connection): AsyncGenerator<WatchEven
         const errorMs = Math.abs(jumpMs) > CLOCK_JUMP_MS ? jumpMs : 0;
         const timeMs = sentTimeMs + Math.min(0, errorMs);
         const monotonicMs = sentMonotonicMs - Math.max(0, errorMs);
-        const event = readEvent(fields, response, timeMs, monotonicMs, connection.numbers);
+        const event = readEvent(fields, response, timeMs, monotonicMs, connection);
         if (event) yield event;
         if (event?.type !== "sync") continue;
         // Only a new request can date a sync again.
@@ -124,20 +127,24 @@ function readEvent(
   response: HttpResponse,
   timeMs: number,
   monotonicMs: number,
-  numbers: KeptNumbers,
+  { numbers, prefix }: Connection,
 ): WatchEvent | undefined {
   const type = fields.get("event");
   const read = <T>(): T => parseJson(fields.get("data") ?? "", numbers) as T;
+  const readKeyed = <T extends { readonly key: string }>(): T => {
+    const data = read<T>();
+    return { ...data, key: ownKey(prefix, data.key) };
+  };
   switch (type) {
     case "put": {
-      const { value, ...put } = read<Omit<WatchPut, "value"> & { readonly value?: string }>();
+      const { value, ...put } = readKeyed<Omit<WatchPut, "value"> & { readonly value?: string }>();
       if (value === undefined) return { ...put, type };
       const { contentType, metadata, expiration: expires = null } = put;
       const bytes = fromBase64(value);
       return { ...put, type, value: new Value({ bytes, contentType, metadata, expires }, put.key) };
     }
     case "delete":
-      return { ...read<{ readonly key: string }>(), type };
+      return { ...readKeyed(), type };
     case "reset":
       return { type };
     case "sync": {

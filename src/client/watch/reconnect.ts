@@ -1,5 +1,6 @@
 /** A watch that outlives its connections: it resumes from the last `sync`, at whichever server works. */
 import type { KeptNumbers } from "../../core/encoding/json-numbers.ts";
+import { type Bounds, checkReachable } from "../confinement/guard.ts";
 import {
   adviseKind,
   GyreConnectionError,
@@ -28,13 +29,12 @@ const SILENCE_CAP_MS = 60_000;
 const RECONNECT_BASE_MS = 250;
 const RECONNECT_CAP_MS = 5_000;
 
-export interface WatchContext extends Link {
+export interface WatchContext extends Link, Bounds {
   readonly endpoints: readonly string[];
   readonly timeoutMs: number;
   readonly retries: number;
   /** Present where the runtime may limit the requests of a process. */
   readonly watchLimit?: { beginWatch(): () => void } | undefined;
-  readonly namespace: string;
   readonly numbers: KeptNumbers;
   /** Set by a mirror, whose age depends on the times of the syncs. */
   readonly needsAge?: boolean;
@@ -55,8 +55,15 @@ export type Events = AsyncGenerator<WatchEvent, void, void>;
 type Failure = GyreError | GyreConnectionError;
 
 function targetOf(context: WatchContext, options: WatchOptions): string {
-  const path = namespacePath("watch", options.namespace ?? context.namespace);
-  return withQuery(path, pick(options, "prefix", "key", "state", "values", "beat", "expiries"));
+  const namespace = options.namespace ?? context.namespace;
+  checkReachable(context, namespace);
+  const query = pick(options, "prefix", "key", "state", "values", "beat", "expiries");
+  const { prefix } = context;
+  const whole =
+    query.key === undefined
+      ? { prefix: prefix + (query.prefix ?? "") }
+      : { key: prefix + query.key };
+  return withQuery(namespacePath("watch", namespace), prefix ? { ...query, ...whole } : query);
 }
 
 function advised(error: unknown, context: WatchContext, { namespace }: WatchOptions): unknown {

@@ -9,6 +9,7 @@ import { LOSS_CASES } from "./loss-cases.ts";
 import type { Job, Outcome } from "./protocol.ts";
 import { ROUTING_CASES } from "./routing-cases.ts";
 import { STREAM_CASES } from "./stream-cases.ts";
+import { TENANT_CASES } from "./tenant-cases.ts";
 import { TRANSACTION_CASES } from "./transaction-cases.ts";
 import { WATCH_CASES } from "./watch-cases.ts";
 
@@ -18,6 +19,7 @@ export const CASES: Cases = {
   ...LOSS_CASES,
   ...KIND_CASES,
   ...TRANSACTION_CASES,
+  ...TENANT_CASES,
   ...EVERYDAY_CASES,
   ...WATCH_CASES,
   ...COALESCE_CASES,

@@ -37,6 +37,7 @@ function watchAtD(stage: Stage): () => Promise<WatchEvent> {
     target: "/v1/watch/default?state=true&beat=1",
     lastEventId: undefined,
     numbers: "value",
+    prefix: "",
     timeoutMs: PATIENCE_MS,
     silenceMs: () => PATIENCE_MS,
   });

@@ -26,7 +26,7 @@ for (const namespace of ["default", "atomic"]) {
 
     claim("any string is a key of its own", async (cluster) => {
       const keys = new Keyspace({ client: cluster.client(), namespace }, adapter(""));
-      const hashed = [`${LONG}a`, `${LONG}\n`, "", "\ud800", "\ud801", await nameOf("", "")];
+      const hashed = [`${LONG}a`, `${LONG}\n`, "", "\ud800", "\ud801", await nameOf("", "", "")];
       const all = [...hashed, "\ufffd", "..", "a//b/", "\0", "%41?#", "k".repeat(512)];
       const values = all.map((_, index) => `\ufeff${index}\n`);
       await Promise.all(all.map((key, index) => keys.set(entry(key, values[index]))));

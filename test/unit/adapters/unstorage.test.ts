@@ -108,7 +108,7 @@ describe("a watch", () => {
     const { intercept } = client;
     client.intercept = () => Promise.reject(new TypeError("down"));
     const recover = () => Object.assign(client, { intercept });
-    const name = await nameOf("", key);
+    const name = await nameOf("", key, "");
     expect(await play(client, [SYNC, put(name), recover, SYNC, remove(name)])).toEqual([
       `update ${key}`,
       `remove ${key}`,

@@ -35,6 +35,7 @@ const CONTEXT: Omit<WatchContext, "namespace"> = {
   hasGivenFetch: true,
   onHeaders: () => undefined,
   numbers: "value",
+  prefix: "",
   world: {
     fetch: authorizedFetch,
     nowMs: () => performance.now(),
