@@ -603,7 +603,7 @@ export class World {
   }
 }
 
-function holdsClusterVersion({ clusterVersion, seed }: SimOptions, starts: number): boolean {
+export function holdsClusterVersion({ clusterVersion, seed }: SimOptions, starts: number): boolean {
   const mode = clusterVersion ?? ({ 3: "held", 6: "rising" } as Record<number, string>)[seed % 8];
   return mode === "held" || (mode === "rising" && starts === 1);
 }

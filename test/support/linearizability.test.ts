@@ -34,7 +34,18 @@ const WAITED = { lifetime: { earliest: 10, latest: 99, shortest: 10 } };
 const windows = (count: number, ended: number): KeyOperation[] =>
   Array.from({ length: count }, (_, i) => at(0, ended, { ...ADD, ...WAITED }, ok(i + 1, "1")));
 
+const TOUCHED = at(2, 3, { op: "touch", lifetime: LEASE }, ok(2));
+const PAST_TOUCHES = { condition: { revision: 1, ignoresTouches: true }, keepsTtl: true };
+const IF_EXPIRING: KeyRequest = { op: "touch", hasThreshold: true };
+
 const GOOD: Record<string, KeyOperation[]> = {
+  "a put past a touch, whose expiry it keeps": [
+    A,
+    TOUCHED,
+    at(4, 5, put("b", PAST_TOUCHES), ok(3)),
+    at(11, 12, GET, ABSENT),
+  ],
+  "a needless touch": [A, at(2, 3, IF_EXPIRING, ok(1))],
   "no operation": [],
   "a get on either side of a concurrent put": [
     A,
@@ -90,6 +101,16 @@ const GOOD: Record<string, KeyOperation[]> = {
 };
 
 const BAD: Record<string, KeyOperation[]> = {
+  "a put that a touch refuses": [A, TOUCHED, at(4, 5, put("b", PAST_TOUCHES), REFUSED)],
+  "a put past another put": [A, at(2, 3, put("a"), ok(2)), at(4, 5, put("b", PAST_TOUCHES), ok(3))],
+  "a put that drops the expiry which it should keep": [
+    A,
+    TOUCHED,
+    at(4, 5, put("b", PAST_TOUCHES), ok(3)),
+    at(21, 22, GET, ok(3, "b")),
+  ],
+  "a needless touch that writes": [A, at(2, 3, IF_EXPIRING, ok(2))],
+  "a needed touch that does not write": [LEASED, at(2, 3, IF_EXPIRING, ok(1))],
   "a stale get": [A, at(2, 3, put("b"), ok(2)), at(4, 5, GET, ok(1, "a"))],
   "a lost put": [A, at(2, 3, GET, ABSENT)],
   "a value that nobody wrote": [A, at(2, 3, GET, ok(1, "z"))],

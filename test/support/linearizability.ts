@@ -13,14 +13,28 @@ export interface Lifetime {
 }
 
 /** REQUIRES: a revision here was shown by a result in the history before the operation began. */
-export type Condition = "absent" | "present" | { readonly revision: number };
+export type Condition =
+  "absent" | "present" | { readonly revision: number; readonly ignoresTouches?: boolean };
 
 export type KeyRequest =
   | { readonly op: "get" }
   | ({ readonly condition?: Condition } & (
-      | { readonly op: "put"; readonly value: string; readonly lifetime?: Lifetime }
+      | {
+          readonly op: "put";
+          readonly value: string;
+          readonly lifetime?: Lifetime;
+          /** Its own lifetime applies only if it creates the key. */
+          readonly keepsTtl?: boolean;
+          /** For a history that begins with a touched value: the revision that it was written with. */
+          readonly valueRevision?: number;
+        }
       | { readonly op: "delete" | "take" }
-      | { readonly op: "touch"; readonly lifetime?: Lifetime }
+      | {
+          readonly op: "touch";
+          readonly lifetime?: Lifetime;
+          /** It has a threshold above every lifetime, so it leaves alone exactly the values that never expire. */
+          readonly hasThreshold?: boolean;
+        }
       | {
           readonly op: "add";
           readonly by: number;
@@ -59,6 +73,8 @@ export interface State {
   readonly revision: number;
   /** The key has changed since, to a revision that no result has shown yet. */
   readonly isAhead: boolean;
+  /** The highest revision shown before the last write that was no touch. All higher ones are of the present value. */
+  readonly replaced: number;
   readonly lifetime: Lifetime | undefined;
   /** The last write was not applied before this. */
   readonly written: number;
@@ -70,6 +86,7 @@ export const INITIAL: State = {
   value: null,
   revision: 0,
   isAhead: false,
+  replaced: 0,
   lifetime: undefined,
   written: -Infinity,
   vacated: -Infinity,
@@ -147,13 +164,24 @@ function execute(
     value: to,
     revision,
     isAhead: true,
+    replaced: request.op === "touch" ? state.replaced : revision,
     lifetime,
     written,
     vacated: written,
   });
   switch (request.op) {
-    case "put":
-      return { status: "ok", state: changed(request.value, startedAt(written, request.lifetime)) };
+    case "put": {
+      const keeps = request.keepsTtl === true && value !== null;
+      const next = changed(
+        request.value,
+        keeps ? state.lifetime : startedAt(written, request.lifetime),
+      );
+      const { valueRevision } = request;
+      return {
+        status: "ok",
+        state: valueRevision ? { ...next, replaced: valueRevision - 1 } : next,
+      };
+    }
     case "delete":
       return { status: "ok", state: changed(null) };
     case "get":
@@ -163,6 +191,8 @@ function execute(
       return { status: "ok", value, state: changed(null) };
     case "touch":
       if (value === null) return { status: "absent", state };
+      if (request.hasThreshold && (state.lifetime?.earliest ?? Infinity) === Infinity)
+        return { status: "ok", state };
       return { status: "ok", state: changed(value, startedAt(written, request.lifetime)) };
     case "add": {
       const sum = Number(value ?? 0) + request.by;
@@ -182,7 +212,10 @@ export function holds(state: State, condition: Condition | undefined): boolean {
   if (condition === undefined) return true;
   if (condition === "absent") return state.value === null;
   if (state.value === null) return false;
-  return condition === "present" || (!state.isAhead && state.revision === condition.revision);
+  if (condition === "present") return true;
+  const { revision, ignoresTouches } = condition;
+  if (!ignoresTouches) return !state.isAhead && state.revision === revision;
+  return state.replaced < revision && (state.isAhead || revision <= state.revision);
 }
 
 export function describeState({ value, revision, isAhead }: State): string {

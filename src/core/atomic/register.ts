@@ -94,9 +94,10 @@ export class Register {
     this.value = valueSibling(this.#ballot, revision, content);
   }
 
-  write(write: AtomicWrite): Effect {
+  write(given: AtomicWrite): Effect {
     const old = this.value;
-    const change = withTtlStarted(withTtlKept(write, old), this.#time.startMs);
+    const write = withTtlKept(given, old);
+    const change = withTtlStarted(write, this.#time.startMs);
     if (!conditionsHold(write, old)) return conditionFailed(old);
     switch (change.op) {
       case "put":

@@ -2,6 +2,7 @@
  * Checks that each atomic key is linearizable, that each write takes effect at most once, and that revisions rise. What
  * Gyre does not promise is excused only if the strict check fails, and only for the operations that it concerns.
  */
+import { valueRevisionOf } from "../../../src/core/atomic/touches.ts";
 import { utf8Decode } from "../../../src/core/base/bytes.ts";
 import {
   checkLinearizable,
@@ -103,7 +104,12 @@ function historyFrom({ atMs, value }: Recovery, history: readonly KeyOperation[]
     label: "recovered",
     request: value.deleted
       ? { op: "delete" }
-      : { op: "put", value: utf8Decode(value.value as Uint8Array), lifetime },
+      : {
+          op: "put",
+          value: utf8Decode(value.value as Uint8Array),
+          lifetime,
+          valueRevision: valueRevisionOf(value),
+        },
     began: 0,
     ended: 0,
     result: value.stamp === 0 ? { status: "ok" } : { status: "ok", revision: value.stamp },
@@ -122,8 +128,10 @@ function revisionsHiddenBy({ atMs, value }: Recovery, entries: readonly Entry[])
 function withoutRevisions(hidden: ReadonlySet<number>, operation: KeyOperation): KeyOperation {
   const { request, result } = operation;
   if (request.op === "get" || typeof request.condition !== "object") return operation;
-  if (!hidden.has(request.condition.revision) || result?.status === "refused") return operation;
-  return { ...operation, request: { ...request, condition: "present" } };
+  const { revision } = request.condition;
+  if (!hidden.has(revision)) return operation;
+  const condition = result?.status === "refused" ? { revision } : "present";
+  return { ...operation, request: { ...request, condition } };
 }
 
 export function entryOf(world: World, op: AtomicOp): Entry {

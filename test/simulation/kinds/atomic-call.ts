@@ -13,6 +13,7 @@ import {
   type Reply,
 } from "./attempts.ts";
 import type { AtomicOp } from "./kind-history.ts";
+import { touchFieldsOf } from "./touch-terms.ts";
 
 /** What the clients of all keys share. */
 export interface CallParts {
@@ -207,17 +208,18 @@ export class AtomicCall {
 
 function callOf({ request, ttlMs }: AtomicOp): Omit<HttpCall, "headers"> {
   const ttl = ttlMs > 0 ? [`ttl=${ttlMs / 1_000}`] : [];
+  const terms = Object.entries(touchFieldsOf(request)).map(([name, value]) => `${name}=${value}`);
   switch (request.op) {
     case "get":
       return { method: "GET", query: [] };
     case "put":
-      return { method: "PUT", query: ttl, body: request.value };
+      return { method: "PUT", query: [...ttl, ...terms], body: request.value };
     case "delete":
-      return { method: "DELETE", query: [] };
+      return { method: "DELETE", query: terms };
     case "take":
       return { method: "POST", query: ["take=true"] };
     case "touch":
-      return { method: "POST", query: ["touch=true", `ttl=${ttlMs / 1_000}`] };
+      return { method: "POST", query: ["touch=true", `ttl=${ttlMs / 1_000}`, ...terms] };
     case "add": {
       const bounds = (["min", "max"] as const).flatMap((name) =>
         request[name] === undefined ? [] : [`${name}=${request[name]}`],

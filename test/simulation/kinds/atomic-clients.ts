@@ -6,6 +6,7 @@ import type { KindOptions } from "../options.ts";
 import { AtomicCall, type AtomicPlan, type CallParts } from "./atomic-call.ts";
 import type { Reply } from "./attempts.ts";
 import { type AtomicOp, pendingOp } from "./kind-history.ts";
+import { withTouchTerms } from "./touch-terms.ts";
 
 /** In the order of `KindOptions.mix`. */
 const OPERATIONS = ["get", "put", "delete", "add", "touch", "take"] as const;
@@ -52,7 +53,8 @@ export class AtomicClients {
     const name = OPERATIONS[random.weighted(this.#options.mix)] ?? "get";
     const isConditional = name !== "get" && random.chance(name === "put" ? 0.6 : 0.2);
     const [condition, asked] = isConditional ? this.drawCondition(key) : [undefined, {}];
-    const request = { ...this.drawRequest(id, key, name), ...(condition && { condition }) };
+    const drawn = { ...this.drawRequest(id, key, name), ...(condition && { condition }) };
+    const request = withTouchTerms(this.#parts.world, id, drawn);
     const hasTtl = ["put", "add", "touch"].includes(name) && random.chance(this.#options.expiring);
     const ttlMs = hasTtl ? 1_000 * random.integer(1, 2) : 0;
     const { headers, release, ...retries } = this.drawRetries(id, name === "get");

@@ -23,6 +23,8 @@ export interface TransactionResult extends KeyResult {
 export interface TransactionOp extends AtomicOp {
   readonly primary: KeyState;
   readonly parts: readonly TransactionPart[];
+  /** A read whose values are of one instant, but not their revisions. Its result has none. */
+  readonly ignoresTouches?: boolean;
   result: TransactionResult | null;
 }
 

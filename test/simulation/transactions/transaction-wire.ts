@@ -8,6 +8,7 @@ import {
 import type { KeyResult } from "../../support/linearizability.ts";
 import { refusalOf, type Wire } from "../kinds/atomic-call.ts";
 import type { Reply } from "../kinds/attempts.ts";
+import { touchFieldsOf } from "../kinds/touch-terms.ts";
 import type { TransactionOp, TransactionPart, TransactionResult } from "./transaction-history.ts";
 
 /** A key in the response of a read of several keys, or of a list with values. */
@@ -16,10 +17,17 @@ export interface ReadItem {
   readonly etag?: string;
 }
 
-export function wireOf({ id, primary, parts }: TransactionOp): Wire {
+export function wireOf({ id, primary, parts, ignoresTouches }: TransactionOp): Wire {
   const body = JSON.stringify({ ops: parts.map((part) => itemOf(id, part)) });
   const path = `/v1/transaction/${primary.space}`;
-  return { call: { method: "POST", path, query: [], body }, resultOf };
+  const call = { method: "POST", path, query: [], body } as const;
+  return { call, resultOf: ignoresTouches ? valuesOf : resultOf };
+}
+
+function valuesOf(reply: Reply): TransactionResult | null {
+  const result = resultOf(reply);
+  if (result?.reads === undefined) return result;
+  return { ...result, reads: result.reads.map(({ revision: _, ...read }) => read) };
 }
 
 export function readOf({ value, etag = "" }: ReadItem): KeyResult {
@@ -36,6 +44,7 @@ function itemOf(id: number, { key, request, ttlMs, headers = {} }: TransactionPa
     ifNoneMatch: headers["if-none-match"],
     context: headers["gyre-context"],
     ttl: ttlMs > 0 ? ttlMs / 1_000 : undefined,
+    ...touchFieldsOf(request),
   };
   if (request.op === "add") return { ...item, by: request.by, min: request.min, max: request.max };
   if (request.op !== "put") return item;

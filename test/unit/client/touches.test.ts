@@ -43,17 +43,21 @@ async function expiryOf(client: GyreClient, key: string): Promise<number | null 
   return got.status === "found" ? got.value.expires : undefined;
 }
 
-/** Runs `body` while two other regions touch the keys, some 50 times a second each. */
-async function besideTouches<T>(keys: readonly string[], body: () => Promise<T>): Promise<T> {
+/** Runs `body` while two other regions touch the keys, each at this interval. */
+async function besideTouches<T>(
+  keys: readonly string[],
+  everyMs: number,
+  body: () => Promise<T>,
+): Promise<T> {
   const clients = [1, 2].map((first) => cluster.client(first, { namespace }));
   const touches: Promise<unknown>[] = [];
   let isDone = false;
   const sliding = (async () => {
-    for (let i = 0; !isDone; i++, await cluster.sleep(20))
+    for (let i = 0; !isDone; i++, await cluster.sleep(everyMs))
       for (const key of keys) touches.push((clients[i % 2] as GyreClient).touch(key, slideAlways));
   })();
   try {
-    await cluster.sleep(500);
+    await cluster.sleep(10 * everyMs);
     return await body();
   } finally {
     isDone = true;
@@ -136,7 +140,7 @@ describe("an update", () => {
   claim("runs its function once beside 50 touches a second", async (client) => {
     await client.putJson("busy", 0, { ttl: 60 });
     let calls = 0;
-    await besideTouches(["busy"], async () => {
+    await besideTouches(["busy"], 20, async () => {
       for (let i = 0; i < 3; i++)
         await client.updateJson<number>("busy", (n = 0) => {
           calls++;
@@ -234,7 +238,8 @@ describe("transact", () => {
     const keys = ["x", "y", "z"];
     for (const key of keys) await client.put(key, "0", { ttl: 60 });
     let calls = 0;
-    const results = await besideTouches(keys, async () => [
+    // More often than a read takes, so that no two reads agree on the revisions.
+    const results = await besideTouches(keys, ROUND_TRIP_MS / 2, async () => [
       await client.transact(keys, (_, tx) => tx.put("x", `${++calls}`).add("y")),
       await client.transact(keys, (_, tx) => tx.put("x", `${++calls}`).check("none", "*")),
     ]);

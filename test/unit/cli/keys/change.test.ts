@@ -74,6 +74,7 @@ test("put, get, touch and take show the revision, and a missing key fails", asyn
   const touched = await json("touch code --ttl 60 -n exact");
   expect(touched["revision"]).toBeGreaterThan(put["revision"] as number);
   expect(await json("get code -n exact")).toMatchObject(touched);
+  expect(await json("touch code --ttl 1h --if-ttl-below 1s -n exact")).toEqual(touched);
   expect(await gyre("take code -n exact")).toEqual({ code: 0, out: "42", err: "" });
   expect(await json("take code -n exact")).toEqual({ key: "code", missing: true });
   expect(await gyre("touch code --ttl 60 -n exact")).toMatchObject({
