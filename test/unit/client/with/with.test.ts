@@ -168,9 +168,10 @@ test("tenants have their own locks and limits", async () => {
 });
 
 test("the prefix counts towards the length of a side key", async () => {
-  const key = "k".repeat(512 - one.prefix.length - 2);
-  await using lock = await tryLock(one, `l:${key}`);
+  const tenant = root.with({ prefix: `t:${"1".repeat(50)}:` });
+  const key = "k".repeat(512 - tenant.prefix.length - 2);
+  await using lock = await tryLock(tenant, `l:${key}`);
   expect(lock).toBeDefined();
   const options = { algorithm: "sliding", limit: 1, windowSeconds: 60, prefix: "r:" } as const;
-  expect((await createRateLimiter(one, options).peek(key)).allowed).toBe(true);
+  expect((await createRateLimiter(tenant, options).peek(key)).allowed).toBe(true);
 });
