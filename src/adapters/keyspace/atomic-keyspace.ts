@@ -1,6 +1,6 @@
 import type { AddResult } from "../../client/contract/types.ts";
 import { callFor, worldOf } from "../../client/coordination/algorithm.ts";
-import { checkKind } from "../../client/coordination/kinds.ts";
+import { demandKind } from "../../client/coordination/kinds.ts";
 import type { Connection } from "./connection.ts";
 import { ignore } from "./failures.ts";
 import { writeHotKey } from "./hot-keys.ts";
@@ -19,7 +19,6 @@ const BACKOFF_MS_MAX = 1_000;
 /** A keyspace of atomic keys. In another kind of namespace every method rejects with WrongKindError. */
 export class AtomicKeyspace extends Keyspace {
   readonly #contents: string;
-  /** Not a shared promise, because a Worker must not wait for the I/O of another request. */
   #isChecked = false;
 
   /** `contents` names the data in the error, such as "sessions". */
@@ -30,7 +29,7 @@ export class AtomicKeyspace extends Keyspace {
 
   override async open(): Promise<Connection> {
     const { client, namespace } = this.connection;
-    if (!this.#isChecked) await checkKind(client, "atomic", this.#contents, { namespace });
+    await demandKind(client, "atomic", this.#contents, { namespace });
     this.#isChecked = true;
     return this.connection;
   }

@@ -5,13 +5,12 @@ import type { GyreClient } from "../contract/types.ts";
 import { ignoreOwn } from "../operations/own-errors.ts";
 import type { Algorithm, Call } from "./algorithm.ts";
 import { msOf } from "./keys.ts";
-import { checkKind } from "./kinds.ts";
+import { demandKind } from "./kinds.ts";
 
 export class LocalWindow implements Algorithm {
   readonly #client: GyreClient;
   readonly #limit: number;
   readonly #nowMs: () => number;
-  #isCounters = false;
 
   constructor(client: GyreClient, limit: number, nowMs: () => number) {
     this.#client = client;
@@ -63,7 +62,6 @@ export class LocalWindow implements Algorithm {
 
   /** Other kinds refuse the add, but would take a get or a delete. */
   async #checkKind(call: Call): Promise<void> {
-    if (!this.#isCounters) await checkKind(this.#client, "counters", "a local window", call());
-    this.#isCounters = true;
+    await demandKind(this.#client, "counters", "a local window", call());
   }
 }

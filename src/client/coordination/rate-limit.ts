@@ -115,7 +115,7 @@ export function createRateLimiter(client: GyreClient, options: RateLimiterOption
   if (onOutage !== undefined && onOutage !== "allow" && onOutage !== "refuse")
     throw wrongType("onOutage", onOutage, '"allow" or "refuse"');
   const nowMs = clock ?? (() => wallMsOf(worldOf(client)));
-  const algorithm = algorithmOf(client, options, nowMs);
+  const algorithm = algorithmOf(client, options, clock, nowMs);
   const timeoutMs =
     options.timeoutMs ??
     (onOutage ? Math.min(client.timeoutMs, OUTAGE_TIMEOUT_MS) : client.timeoutMs);
@@ -168,13 +168,21 @@ export function createRateLimiter(client: GyreClient, options: RateLimiterOption
 function algorithmOf(
   client: GyreClient,
   options: RateLimiterOptions,
+  clock: (() => number) | undefined,
   nowMs: () => number,
 ): Algorithm {
-  const { algorithm, limit, windowSeconds } = options;
+  const { algorithm, limit, windowSeconds, namespace = client.namespace } = options;
   switch (algorithm) {
     case "fixed":
     case "sliding": {
-      const window = { algorithm, limit, windowMs: windowMsOf(windowSeconds), nowMs };
+      const window = {
+        algorithm,
+        limit,
+        windowMs: windowMsOf(windowSeconds),
+        namespace,
+        clock,
+        nowMs,
+      };
       return algorithm === "fixed"
         ? new FixedWindow(client, window)
         : new SlidingWindow(client, window, isServerRuntime(globalThis));

@@ -10,6 +10,7 @@ import { onAbort } from "../transport/signals.ts";
 import { after } from "../transport/system-world.ts";
 import { type Algorithm, type Call, worldOf } from "./algorithm.ts";
 import { TIMER_MS_MAX } from "./numbers.ts";
+import { originOf } from "./shared.ts";
 import { decideByAdds, needsSwap, refuseIfLate, type Waiter } from "./sliding-adds.ts";
 import { type Stored, type Window, WindowKeys } from "./window-keys.ts";
 
@@ -18,13 +19,21 @@ interface Queued extends Waiter {
   startTimer(): void;
 }
 
+type Queues = Map<string, Queued[]>;
+
+/**
+ * By client and then by clock, so that limiters which are made for each request share their writes too. Not by cluster:
+ * one limiter's client sends for all, and that of another `createClient` may have another token.
+ */
+const queuesByWorld = new WeakMap<object, WeakMap<object, Queues>>();
+
 export class SlidingWindow implements Algorithm {
   readonly #client: GyreClient;
   readonly #window: Window;
   readonly #keys: WindowKeys;
   readonly #combines: boolean;
   /** For each key with an update under way, the calls that it has not taken up yet. */
-  readonly #queues = new Map<string, Queued[]>();
+  readonly #queues: Queues;
 
   /** `combines`: concurrent calls share a write. Those of a Worker must not wait for another request's I/O. */
   constructor(client: GyreClient, window: Window, combines: boolean) {
@@ -32,6 +41,10 @@ export class SlidingWindow implements Algorithm {
     this.#window = window;
     this.#keys = new WindowKeys(client, window);
     this.#combines = combines;
+    const { world } = originOf(client);
+    this.#queues = queuesByWorld
+      .getOrInsertComputed(world, () => new WeakMap())
+      .getOrInsertComputed(window.clock ?? world, () => new Map());
   }
 
   limit(key: string, cost: number, call: Call): Promise<Decision> {
@@ -48,6 +61,11 @@ export class SlidingWindow implements Algorithm {
 
   reset(key: string, _cost: number, call: Call): Promise<void> {
     return this.refund(key, Number.POSITIVE_INFINITY, call);
+  }
+
+  /** A call must not reach a namespace through another client that its own would refuse. */
+  #queueId(key: string): string {
+    return `${originOf(this.#client).confinedTo} ${this.#window.limit} ${this.#keys.idOf(key)}`;
   }
 
   #enqueue(key: string, method: Waiter["method"], cost: number, call: Call): Promise<Decision> {
@@ -76,7 +94,7 @@ export class SlidingWindow implements Algorithm {
         },
       };
       stop = onAbort(call().signal, waiter.reject);
-      const queue = this.#queues.get(key);
+      const queue = this.#queues.get(this.#queueId(key));
       if (queue === undefined) return void this.#serve(key, [waiter]);
       queue.push(waiter);
       waiter.startTimer();
@@ -88,7 +106,7 @@ export class SlidingWindow implements Algorithm {
 
   /** One write decides for all calls that wait, so that they do not compete with each other. Never rejects. */
   async #serve(key: string, queue: Queued[]): Promise<void> {
-    if (this.#combines) this.#queues.set(key, queue);
+    if (this.#combines) this.#queues.set(this.#queueId(key), queue);
     let served: Queued[] = [];
     let swapsFirst = false;
     for (;;) {
@@ -108,7 +126,7 @@ export class SlidingWindow implements Algorithm {
         for (const waiter of served) waiter.reject(error);
       }
     }
-    this.#queues.delete(key);
+    this.#queues.delete(this.#queueId(key));
   }
 
   /**

@@ -7,12 +7,16 @@ import type { GyreClient, GyreValue } from "../contract/types.ts";
 import type { Call } from "./algorithm.ts";
 import { outlastCrowd } from "./crowd.ts";
 import { msOf, read, sideKeyOf } from "./keys.ts";
-import { checkKind } from "./kinds.ts";
+import { demandKind, noteKind } from "./kinds.ts";
+import { setNewest, sharedMap } from "./shared.ts";
 
 export interface Window {
   readonly algorithm: "fixed" | "sliding";
   readonly limit: number;
   readonly windowMs: number;
+  readonly namespace: string;
+  /** The program's own clock, if it has passed one. */
+  readonly clock: (() => number) | undefined;
   readonly nowMs: () => number;
 }
 
@@ -24,21 +28,21 @@ type Change = (value: GyreValue | undefined) => string | null | undefined;
 
 /** How far this machine's clock may be behind the nodes'. */
 const CLOCK_SLACK_MS = 60_000;
-/** A key that is forgotten costs its next call more gets. */
-const REMEMBERED_MAX = 10_000;
+/** Over all limiters of a cluster. A key that is forgotten costs its next call more gets. */
+const REMEMBERED_MAX = 50_000;
 /** Bounds the memory, in case a program computes its windows. */
 const DISPLACED_MAX = 1_000;
 
 /** The names of the windows that have needed a side key. It outlives a limiter that is made for one request. */
 const displaced = new Set<string>();
 
+/** By `idOf`, until when a window will use a key. Oldest first. */
+const remembered = sharedMap<number>("windows");
+
 export class WindowKeys {
   readonly #client: GyreClient;
   readonly #window: Window;
   readonly #name: string;
-  /** Keys that this window has used, and until when it will. Oldest first. */
-  readonly #remembered = new Map<string, number>();
-  #isAtomic = false;
 
   constructor(client: GyreClient, window: Window) {
     this.#client = client;
@@ -51,15 +55,18 @@ export class WindowKeys {
     return displaced.has(this.#name) || displaced.size === DISPLACED_MAX;
   }
 
+  /** The same for all limiters that share this count. */
+  idOf(key: string): string {
+    return `${this.#window.namespace} ${this.#name} ${this.#client.prefix}${key}`;
+  }
+
   remember(key: string, untilMs: number): void {
-    this.#remembered.delete(key);
-    if (this.#remembered.set(key, untilMs).size > REMEMBERED_MAX)
-      this.#remembered.delete(this.#remembered.keys().next().value as string);
+    setNewest(remembered(this.#client), this.idOf(key), untilMs, REMEMBERED_MAX);
   }
 
   /** The time that `remember` got, unless it has passed. */
   recall(key: string): number | undefined {
-    const untilMs = this.#remembered.get(key) ?? 0;
+    const untilMs = remembered(this.#client).get(this.idOf(key)) ?? 0;
     return untilMs > this.#window.nowMs() ? untilMs : undefined;
   }
 
@@ -90,7 +97,8 @@ export class WindowKeys {
     const sideKey = sideKeyOf(this.#client, key, this.#name);
     const readSide = () => read(this.#client, sideKey, call());
     // These run beside the first get.
-    const checked = proof ?? this.checkKind(call);
+    const checked =
+      proof?.then(() => noteKind(this.#client, "atomic", call())) ?? this.checkKind(call);
     let early = this.recall(key) === undefined ? readSide() : undefined;
     for (const promise of [checked, early]) promise?.catch(() => undefined);
     let isDisplaced = false;
@@ -108,7 +116,7 @@ export class WindowKeys {
     };
     await this.#update(key, changeUnlessDisplaced, call);
     if (!isDisplaced || sideKey === undefined) return key;
-    this.#remembered.delete(key);
+    remembered(this.#client).delete(this.idOf(key));
     if (!this.wasDisplaced) displaced.add(this.#name);
     await this.#update(sideKey, change, call);
     return sideKey;
@@ -148,9 +156,7 @@ export class WindowKeys {
 
   /** A plain namespace would take the writes, and let too many requests pass. */
   async checkKind(call: Call): Promise<void> {
-    if (this.#isAtomic) return;
-    await checkKind(this.#client, "atomic", `a ${this.#window.algorithm} window`, call());
-    this.#isAtomic = true;
+    await demandKind(this.#client, "atomic", `a ${this.#window.algorithm} window`, call());
   }
 }
 

@@ -97,7 +97,7 @@ async function readInBatch(
   const failed: string[] = [];
   for (const [i, item] of items.entries()) {
     const key = keys[i] as string;
-    if (item.revision) defaults.ids.atomic.add(namespace);
+    if (item.revision) defaults.ids.note(namespace, true);
     if (item.error && item.error.code !== "not_found") failed.push(key);
     else {
       const single = responseOf(request, item, response);

@@ -119,6 +119,7 @@ import { getAndTouch } from "./get-and-touch.ts";
 import { getMany } from "./get-many.ts";
 import { valuePage } from "./list-values.ts";
 import { changeNamespace, inNamespace, makeNamespace } from "./namespaces.ts";
+import type { Origin } from "./origin.ts";
 import { listKeys, requestPage, withPageSize } from "./pages.ts";
 import { countKeys, deleteRange } from "./prefix.ts";
 import { createToken, revokeToken } from "./tokens.ts";
@@ -174,6 +175,14 @@ export class Client implements GyreClient {
   /** For the adapters and limiters, which use the client's clock and timers. */
   get time(): ClientWorld {
     return this.#defaults.world;
+  }
+
+  /** For the adapters and limiters too. */
+  get origin(): Origin {
+    const { world, scope, endpoints, ids, isNamespaceFixed } = this.#defaults;
+    const confinedTo = isNamespaceFixed ? this.namespace : "";
+    const noteAtomic = (namespace: string): void => ids.note(namespace, true);
+    return { client: this, world, scope, cluster: `${endpoints}`, confinedTo, noteAtomic };
   }
 
   send(request: Outgoing): Promise<HttpResponse> {
@@ -304,8 +313,8 @@ export class Client implements GyreClient {
     const isDated = !isGet && (options.issuedMs || options.idempotencyKey === undefined);
     const sent = isDated ? ids.send(this, namespace, request) : this.send(request);
     const response = await inNamespace(sent, kindOf(namespace, fields.kind === "change"), request);
-    if (response.headers.has(REVISION)) ids.atomic.add(namespace);
-    else if (response.status === 204) ids.atomic.delete(namespace);
+    if (response.headers.has(REVISION)) ids.note(namespace, true);
+    else if (response.status === 204) ids.note(namespace, false);
     return response;
   }
 

@@ -46,7 +46,7 @@ describe("the pages", () => {
     const client = createClient({ endpoints: "http://127.0.0.1:7070" });
     // `time` is for the adapters, and not in the type `GyreClient`.
     const methods = Object.getOwnPropertyNames(Object.getPrototypeOf(client)).filter(
-      (name) => name !== "constructor" && name !== "time",
+      (name) => !["constructor", "time", "origin"].includes(name),
     );
     const [, rest = ""] = text("docs/guides/client.md").split("| to | call |");
     const [table = ""] = rest.split("\n\n");

@@ -143,7 +143,13 @@ const PLAIN: Input = { keys: ["a", "b"], text: "7", call: {}, range: {}, flag: t
 test("every member of a client is either confined or refused", () => {
   const client = shared.client();
   const members = [...Object.keys(client), ...Reflect.ownKeys(Object.getPrototypeOf(client))];
-  const known = [...Object.keys({ ...CONFINED, ...REFUSED }), "constructor", "prefix", "time"];
+  const known = [
+    ...Object.keys({ ...CONFINED, ...REFUSED }),
+    "constructor",
+    "prefix",
+    "time",
+    "origin",
+  ];
   expect(members.sort()).toEqual(known.sort());
 });
 
