@@ -25,11 +25,15 @@ export class StaleBytes {
   readonly #source: DatabaseReader;
   /** Files of 0.1.0 have none. */
   readonly #hasPointerMap: boolean;
+  /** A page without the bytes that some builds of SQLite reserve at its end. */
+  readonly #usableBytes: number;
   readonly #maps = new Map<number, DataView>();
   readonly #zeros: Buffer;
   readonly #page: Uint8Array;
   readonly #overflowPage: Uint8Array;
   readonly #perhapsFree = new Set<number>();
+  /** Without a pointer map: the chains of each page, which count only if it turns out not to be free. */
+  readonly #unconfirmed = new Map<number, readonly OverflowChain[]>();
   readonly #ranges: ByteRange[] = [];
 
   constructor(source: DatabaseReader) {
@@ -40,6 +44,7 @@ export class StaleBytes {
     const header = viewOf(source.readPage(0));
     this.filePages = header.getUint32(28);
     this.#hasPointerMap = header.getUint32(52) !== 0;
+    this.#usableBytes = source.pageBytes - header.getUint8(20);
   }
 
   /** Overflow pages are visited with the page of their cell. REQUIRES: `page` > 0. */
@@ -54,18 +59,28 @@ export class StaleBytes {
     const isTree = this.#hasPointerMap
       ? type !== FREE_PAGE
       : viewOf(bytes).getUint32(0) > this.filePages;
-    const unused = isTree ? unusedInTreePage(bytes) : [];
+    const usable = bytes.subarray(0, this.#usableBytes);
+    const unused = isTree ? unusedInTreePage(usable) : [];
     if (unused.length === 0) return;
     for (const range of unused) this.#add(page, bytes, range);
-    for (const chain of partialChainsOf(bytes)) this.#visitChain(page, chain);
+    const chains = partialChainsOf(usable);
+    if (this.#hasPointerMap) for (const chain of chains) this.#visitChain(page, chain);
+    else {
+      this.#unconfirmed.set(page, chains);
+      this.reads += chains.reduce((sum, { pages }) => sum + pages, 0);
+    }
   }
 
   /** The ranges of all visited pages, as offsets in the file. */
   finish(): readonly ByteRange[] {
     if (this.#perhapsFree.size === 0) return this.#ranges;
     const readPage = (page: number): Uint8Array => this.#source.readPage(page);
-    for (const [page, start] of findFreePages(readPage, this.#perhapsFree)) {
-      this.#add(page, readPage(page), [start, this.#source.pageBytes]);
+    const free = findFreePages(readPage, this.#perhapsFree);
+    if (free === null) return this.#ranges;
+    for (const [page, start] of free) this.#add(page, readPage(page), [start, this.#usableBytes]);
+    for (const [page, chains] of this.#unconfirmed) {
+      // A free page may still have its old cells, whose overflow pages now hold other values.
+      if (!free.has(page)) for (const chain of chains) this.#visitChain(page, chain);
     }
     return this.#ranges;
   }
@@ -80,12 +95,12 @@ export class StaleBytes {
       previous = page;
       page = viewOf(this.#read(page, this.#overflowPage)).getUint32(0) - 1;
     }
-    if (page === -1) this.#add(previous, this.#overflowPage, [end, this.#source.pageBytes]);
+    if (page === -1) this.#add(previous, this.#overflowPage, [end, this.#usableBytes]);
   }
 
   /** Undefined for a page of the map itself. */
   #mapEntry(page: number): { readonly type: number; readonly parent: number } | undefined {
-    const mapPage = pointerMapPageOf(page, this.#source.pageBytes);
+    const mapPage = pointerMapPageOf(page, this.#source.pageBytes, this.#usableBytes);
     if (page <= mapPage) return undefined;
     const map = this.#maps.get(mapPage) ?? viewOf(this.#read(mapPage));
     this.#maps.set(mapPage, map);

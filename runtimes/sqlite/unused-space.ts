@@ -51,13 +51,13 @@ export function unusedInTreePage(page: Uint8Array): ByteRange[] {
 }
 
 /**
- * Those of the pages `wanted` that are on the free list, each with the offset from which it is unused. Nothing if the
+ * Those of the pages `wanted` that are on the free list, each with the offset from which it is unused. Null if the
  * list does not have the length that the file's header states. Pages are counted from 0.
  */
 export function findFreePages(
   readPage: (page: number) => Uint8Array,
   wanted: ReadonlySet<number>,
-): Map<number, number> {
+): Map<number, number> | null {
   const header = viewOf(readPage(0));
   const found = new Map<number, number>();
   let left = header.getUint32(36);
@@ -66,7 +66,7 @@ export function findFreePages(
     const leaves = view.getUint32(4);
     const end = 8 + 4 * leaves;
     left -= 1 + leaves;
-    if (left < 0 || end > view.byteLength) return new Map();
+    if (left < 0 || end > view.byteLength) return null;
     for (let at = 8; at < end; at += 4) {
       const leaf = view.getUint32(at) - 1;
       if (wanted.has(leaf)) found.set(leaf, 0);
@@ -74,12 +74,12 @@ export function findFreePages(
     if (wanted.has(trunk - 1)) found.set(trunk - 1, end);
     trunk = view.getUint32(0);
   }
-  return left === 0 ? found : new Map();
+  return left === 0 ? found : null;
 }
 
 /** The page of the pointer map that describes `page`, or `page` itself if it is one. REQUIRES: `page` > 0. */
-export function pointerMapPageOf(page: number, pageBytes: number): number {
-  const period = Math.floor(pageBytes / 5) + 1;
+export function pointerMapPageOf(page: number, pageBytes: number, usableBytes: number): number {
+  const period = Math.floor(usableBytes / 5) + 1;
   const usual = Math.floor((page - 1) / period) * period + 1;
   // SQLite stores nothing in the page that it locks.
   return usual === 2 ** 30 / pageBytes ? usual + 1 : usual;

@@ -28,3 +28,10 @@ export function ledgerSweepMs(row: CausalRecord): number {
   const isWorthIt = ledger && (hasTaken || ledger.valueBytes > LEDGER_KEPT_BYTES_MAX);
   return (isWorthIt && ledger.expiresAtMs) || Number.POSITIVE_INFINITY;
 }
+
+/** The same, but Infinity unless the ledger holds a taken value. */
+export function takenSweepMs(row: CausalRecord): number {
+  const ledger = isAtomicRecord(row) ? siblingIn(row, LEDGER_COLUMN) : undefined;
+  const hasTaken = ledger?.contentType === TAKEN_CONTENT_TYPE;
+  return (hasTaken && ledger.expiresAtMs) || Number.POSITIVE_INFINITY;
+}

@@ -15,6 +15,7 @@ import { reapHandlers } from "./reap-service.ts";
 import { Reaper, type ReaperStatus } from "./reaper.ts";
 import { RestoredWorker, restoredHandlers } from "./restored.ts";
 import { Retention } from "./retention.ts";
+import { TakenValues } from "./taken-values.ts";
 
 /** For operators: the reaper's status and the remaining rows of a restored backup. */
 export interface ReapingView extends ReaperStatus {
@@ -57,7 +58,13 @@ export function createReaping(
     restoredRows: r.store.sideTableUsage().get(RESTORED_SIDE_TABLE)?.rows ?? 0,
     quarantinedRows: r.store.sideTableUsage().get(QUARANTINE_SIDE_TABLE)?.rows ?? 0,
   });
-  const workers = [reaper, ...reaper.runners, gone, new RestoredWorker(r)];
+  const workers = [
+    reaper,
+    ...reaper.runners,
+    gone,
+    new RestoredWorker(r),
+    new TakenValues(reaping),
+  ];
   const sync: SyncHorizons = (layout, peer) => syncHorizons(reaping, layout, peer);
   return { reaping, reaper, workers, handlers, view, syncHorizons: sync };
 }

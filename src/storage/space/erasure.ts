@@ -2,7 +2,9 @@
 import type { Clock } from "../../env/clock.ts";
 import { type SqliteDatabase, SqliteError } from "../../env/sqlite.ts";
 
-/** Before each pass. A value may have to wait for the end of one pass, this pause, and the whole next pass. */
+/** Before the first pass. It is short, so that a node that restarts often erases too. */
+export const FIRST_ERASURE_MS = 10_000;
+/** Between passes. A value may have to wait for the end of one pass, this pause, and the whole next pass. */
 export const ERASURE_PAUSE_MS = 10 * 60_000;
 /** A pass that has taken this long gets more of the node's time. */
 const LATE_MS = 5 * 60_000;
@@ -17,7 +19,7 @@ export class Erasure {
   constructor(database: SqliteDatabase, clock: Pick<Clock, "monotonicMs">) {
     this.#database = database;
     this.#clock = clock;
-    this.#dueMs = clock.monotonicMs() + ERASURE_PAUSE_MS;
+    this.#dueMs = clock.monotonicMs() + FIRST_ERASURE_MS;
   }
 
   get isLate(): boolean {

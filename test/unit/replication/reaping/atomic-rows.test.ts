@@ -11,6 +11,7 @@ import type {
   BackupPageOutcome,
 } from "../../../../src/replication/backup/merge-page.ts";
 import { Quarantine } from "../../../../src/replication/reaping/quarantine.ts";
+import { TAKEN_PAUSE_MS } from "../../../../src/replication/reaping/taken-values.ts";
 import {
   QUARANTINE_SIDE_TABLE,
   RESTORED_SIDE_TABLE,
@@ -92,6 +93,24 @@ test("the reaper removes a taken value when its receipt expires, and later the r
   }
   await c.pass(GRACE_MS + QUIET_MS);
   expect(["live", "taken", "put again"].map((text) => c.holders(text).length)).toEqual([3, 0, 3]);
+});
+
+test("a taken value leaves its receipt although the reaper does not run", async () => {
+  c = new ReapingCluster(3, 3, { kind: { kind: "atomic" } });
+  for (const { reaper, reaping } of c.reapers) {
+    reaper.step = () => {
+      reaping.quiet.sample();
+      return Promise.resolve(reaping.quiet.sampleMs);
+    };
+  }
+  // One from before the first walk, and one after a walk that has left nothing to expect.
+  for (const text of ["first", "second"]) {
+    store(text, rowOf(putOf("secret"), TAKE));
+    await c.pass(RECEIPT_LIFE_MS - 1_000);
+    expect(valueBytesAt(0, text)[1]).toBeGreaterThan(0);
+    await c.pass(TAKEN_PAUSE_MS);
+    for (const index of [0, 1, 2]) expect(valueBytesAt(index, text)).toEqual([0, 0]);
+  }
 });
 
 test("the reaper spares an intent and a decision however old, but not a mark", async () => {

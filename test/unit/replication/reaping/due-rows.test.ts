@@ -82,7 +82,7 @@ function started(hasSlowDisk = false) {
 test("a start reads the table once, and writes of live rows cause no other walk", async () => {
   const { store, trees, seen, write, pass, expectNoMoreWalks } = started();
   await pass(1);
-  expect(store.walk.cursors.map(({ isDone }) => isDone)).toEqual([true, true, true, true, true]);
+  expect(store.walk.cursors.map(({ isDone }) => isDone)).toEqual(new Array(6).fill(true));
   expect([trees.state, trees.rowsScanned, seen.rows]).toEqual(["built", ROWS, ROWS]);
   expect(store.sizes.of(1, () => true).keys).toBe(ROWS);
   write({});

@@ -1,13 +1,15 @@
 /** Deleted and replaced values leave the database, its log and later backups, and all other rows stay whole. */
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
-import { readFileSync, statSync } from "node:fs";
+import { readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { unusedInTreePage } from "../../../../runtimes/sqlite/unused-space.ts";
 import { openSyncedFile } from "../../../../runtimes/system/synced-file.ts";
 import { createSystemFiles } from "../../../../runtimes/system/system-files.ts";
 import { utf8Encode } from "../../../../src/core/base/bytes.ts";
+import type { BackgroundCheckpoint, BackgroundSync } from "../../../../src/env/disk.ts";
 import type { SqliteDatabase } from "../../../../src/env/sqlite.ts";
-import { ERASURE_PAUSE_MS } from "../../../../src/storage/space/erasure.ts";
+import { ERASURE_PAUSE_MS, FIRST_ERASURE_MS } from "../../../../src/storage/space/erasure.ts";
 import { openSqliteDisk } from "../../../../src/storage/sqlite/open-sqlite-disk.ts";
 import type { SqliteDisk } from "../../../../src/storage/sqlite/sqlite-disk.ts";
 import { createTestHasher } from "../../../support/hasher.ts";
@@ -77,10 +79,10 @@ describe.each(await sqliteDrivers({ ownsProcess: true }))("$name", (driver) => {
   const bodyOf = (number: number, bytes: number): Uint8Array =>
     new Uint8Array(Buffer.alloc(bytes, `<value ${number}>`));
 
-  function change(count: number): void {
-    disk.begin();
+  function change(count: number, begin = (): void => disk.begin(), keys = KEYS): void {
+    begin();
     for (let i = 0; i < count; i++) {
-      const key = below(KEYS);
+      const key = below(keys);
       if (below(4) === 0) {
         disk.delete(1, keyOf(key));
         live.delete(key);
@@ -158,14 +160,162 @@ describe.each(await sqliteDrivers({ ownsProcess: true }))("$name", (driver) => {
     expectRowsWhole();
   });
 
-  test.each(["INCREMENTAL", "NONE"])(
-    "erases what an earlier release and a crash have left, with auto_vacuum=%s",
-    (mode) => {
+  test.each([1, 2])(
+    "passes among checkpoints, backups and crashes keep every row, seed %d",
+    async (first) => {
+      seed = first;
+      const backup = join(directory.path, "backup.db");
+      const background = (): BackgroundSync => disk.background as BackgroundSync;
+      const write = (): void => change(60, () => background().begin(), 400);
+      const erase = (): void => {
+        nowMs += ERASURE_PAUSE_MS;
+        disk.tidy(4);
+      };
+      const check = (database: SqliteDatabase, from: SqliteDisk, rows: typeof live): void => {
+        expect(database.prepare("PRAGMA integrity_check").all()).toEqual([
+          { integrity_check: "ok" },
+        ]);
+        const wrong = [...rows].filter(
+          ([key, value]) =>
+            !Buffer.from(bodyOf(...value)).equals(from.get(1, keyOf(key))?.body as Uint8Array),
+        );
+        expect([database.prepare("SELECT count(*) AS rows FROM record").get(), wrong]).toEqual([
+          { rows: rows.size },
+          [],
+        ]);
+      };
+      const acts = [
+        write,
+        // A pass interrupts the thread's copy, or follows the erasure of the log's header.
+        async (): Promise<void> => {
+          write();
+          const checkpoint = background().checkpoint as BackgroundCheckpoint;
+          while (connection.checkpointer?.isReady !== true) await sleep(5);
+          background().syncNow();
+          disk.maintain();
+          write();
+          checkpoint.begin();
+          expect(checkpoint.isUnderWay).toBe(true);
+          const copied = new Promise((resolve) => checkpoint.step(resolve));
+          if (below(2) === 0) erase();
+          // The thread alone keeps no process alive.
+          const timer = setInterval(() => undefined, 100);
+          expect(await copied.finally(() => clearInterval(timer))).toBeNull();
+        },
+        async (): Promise<void> => {
+          const rows = new Map(live);
+          await connection.backupTo(backup, async () => {
+            write();
+            erase();
+          });
+          const copy = driver.open(backup);
+          const restored = openSqliteDisk({ name: driver.name, open: () => copy }, backup, {
+            hasher,
+            durability: "process",
+          });
+          check(copy, restored, rows);
+          restored.close();
+          rmSync(backup);
+        },
+        // The power fails during a step, and any sector that it wrote may be lost.
+        (): void => {
+          disk.maintain();
+          const before = readFileSync(path);
+          connection.eraseUnused?.(512);
+          disk.abandon();
+          const after = readFileSync(path);
+          for (let at = 0; at < after.length; at += 512)
+            if (below(2) === 0) before.copy(after, at, at, at + 512);
+          writeFileSync(path, after);
+          open();
+        },
+      ];
+      open();
+      change(800, undefined, 400);
+      for (let round = 0; round < 16; round++) {
+        write();
+        await acts[round < acts.length ? round : below(acts.length)]?.();
+        erase();
+        check(connection, disk, live);
+      }
+      runPass();
+      runPass();
+      expect(oldValuesIn()).toEqual([]);
+      expectRowsWhole();
+    },
+  );
+
+  test("a pass erases delivered hints", () => {
+    open();
+    disk.begin();
+    for (let key = 1; key <= 600; key++) {
+      const value = [key, SIZES[below(SIZES.length)] as number] as const;
+      live.set(key, value);
+      const row = {
+        namespace: 1,
+        key: keyOf(key),
+        position: below(KEYS),
+        sequence: key,
+        minted: null,
+      };
+      const sums = {
+        headSum: new Uint8Array(8),
+        head: new Uint8Array(20),
+        note: new Uint8Array(0),
+      };
+      disk.putSideRow({ ...row, ...sums, sideTable: "owner", body: bodyOf(...value) });
+    }
+    disk.commit();
+    disk.begin();
+    for (let key = 1; key <= 600; key += 2) {
+      disk.deleteSideRow("owner", 1, keyOf(key));
+      live.delete(key);
+    }
+    disk.commit();
+    expect(oldValuesIn()).not.toEqual([]);
+    runPass();
+    expect(oldValuesIn()).toEqual([]);
+  });
+
+  test("a freed page does not lead to the overflow pages of other rows", () => {
+    connection = driver.open(path);
+    disk = { abandon: () => connection.close() } as SqliteDisk;
+    connection.exec(
+      "PRAGMA auto_vacuum=NONE; PRAGMA journal_mode=WAL; PRAGMA secure_delete=OFF; CREATE TABLE x (y)",
+    );
+    const insert = connection.prepare("INSERT INTO x VALUES (?)");
+    const fill = (rows: number, bytes: number): void => {
+      connection.exec("BEGIN");
+      for (let i = 0; i < rows; i++) insert.run(bodyOf(1, bytes));
+      connection.exec("COMMIT");
+    };
+    fill(400, 4_100);
+    connection.exec("DELETE FROM x");
+    fill(200, 4_500);
+    connection.exec("PRAGMA wal_checkpoint(TRUNCATE)");
+    while (connection.eraseUnused?.(512));
+    const whole = connection.prepare("SELECT count(*) AS rows FROM x WHERE y = ?");
+    expect(whole.get(bodyOf(1, 4_500))).toEqual({ rows: 200 });
+  });
+
+  test.each([
+    ["INCREMENTAL", 0],
+    ["NONE", 0],
+    ["INCREMENTAL", 4],
+    ["INCREMENTAL", 12],
+  ])(
+    "erases what an earlier release and a crash have left, with auto_vacuum=%s and %d reserved bytes",
+    (mode, reservedBytes) => {
       const database = driver.open(path);
       database.exec(
         `PRAGMA auto_vacuum=${mode}; PRAGMA journal_mode=WAL; CREATE TABLE x (y); DROP TABLE x`,
       );
       database.close();
+      const file = readFileSync(path);
+      file[20] = reservedBytes;
+      // The start of the first page's cells, of which it has none.
+      file.writeUInt16BE(4096 - reservedBytes, 105);
+      writeFileSync(path, file);
       open();
       connection.exec("PRAGMA secure_delete=OFF");
       change(3_000);
@@ -188,7 +338,7 @@ describe.each(await sqliteDrivers({ ownsProcess: true }))("$name", (driver) => {
     open();
     change(500);
     change(500);
-    nowMs = ERASURE_PAUSE_MS - 1;
+    nowMs = FIRST_ERASURE_MS - 1;
     disk.tidy(64);
     expect([oldValuesIn().length > 0, disk.isErasureLate()]).toEqual([true, false]);
     nowMs += ERASURE_PAUSE_MS;
