@@ -40,6 +40,10 @@ export const BENCHMARKS = {
     "round trips of writes, and updates of one key, beside the previous release",
     "bench/updates/main.ts",
   ),
+  everyday: node(
+    "the example application's request, and the client's calls for it",
+    "bench/everyday/main.ts",
+  ),
   scale: node("larger clusters, and more cores", "bench/scale/main.ts"),
   start: node("throughput right after a start", "bench/start.ts"),
   "test-store": node("the start of a test store, and its advance of time", "bench/test-store.ts"),

@@ -38,10 +38,10 @@ const PAGES = [
   .filter((name) => name.endsWith(".md"))
   // The pages share a cluster, and each runtime lists a directory in another order.
   .toSorted()
-  // They need third-party packages, so `npm run campaign -- conformance` runs them.
-  .filter((name) => !["docs/guides/cloudflare.md", "docs/guides/express-app.md"].includes(name))
-  // Its example runs in workerd, in worker-example.edge.test.ts.
-  .filter((name) => name !== "docs/guides/from-a-worker.md")
+  // It needs third-party packages, so `npm run campaign -- conformance` runs it.
+  .filter((name) => name !== "docs/guides/cloudflare.md")
+  // example-app.edge.test.ts runs their commands, and documented-programs.test.ts the programs of the second.
+  .filter((name) => !["docs/guides/recipes.md", "docs/guides/platforms.md"].includes(name))
   // package.test.ts runs its examples, in each test runner.
   .filter((name) => name !== "docs/guides/testing.md")
   // Its first token would lock the other pages out of the cluster, so tokens.test.ts runs it on a separate node.
@@ -225,7 +225,6 @@ const MANY_PROGRAMS = [
   "docs/guides/atomic.md",
   "docs/guides/client.md",
   "docs/guides/transactions.md",
-  "docs/guides/use-it-from.md",
   "docs/guides/watch.md",
 ];
 

@@ -1,6 +1,6 @@
 /** Runs the programs of the guides in docs/guides/ against a real node. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
+import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -33,7 +33,7 @@ function programsOf(page: string): ReadonlyMap<string, string> {
 }
 
 const PROGRAMS = new Map([
-  ...programsOf("docs/guides/use-it-from.md"),
+  ...programsOf("docs/guides/platforms.md"),
   ...programsOf("docs/guides/watch.md"),
   ...programsOf("docs/guides/transactions.md"),
 ]);
@@ -95,24 +95,9 @@ async function load<T>(name: string): Promise<T> {
   return (await import(pathToFileURL(build(name, textOf(name))).href)) as T;
 }
 
-interface Application {
-  fetch(request: Request): Response | Promise<Response>;
-}
-
 const ask = (path: string, init?: RequestInit) => new Request(`http://app.example${path}`, init);
 
 describe("the program for", () => {
-  test("Hono keeps what two people put into one cart", async () => {
-    const { default: app } = await load<{ readonly default: Application }>("Hono");
-    expect((await app.fetch(ask("/carts/7"))).status).toBe(404);
-    const add = async (body: string) => await app.fetch(ask("/carts/7", { method: "POST", body }));
-    await add("milk");
-    const added = await Promise.all([add("eggs"), add("tea")]);
-    expect(added.map(({ status }) => status)).toEqual([204, 204]);
-    const { items } = (await (await app.fetch(ask("/carts/7"))).json()) as { items: string[] };
-    expect(items.sort()).toEqual(["eggs", "milk", "tea"]);
-  });
-
   test("Next.js handles its route", async () => {
     type Handler = (request: Request, context: object) => Promise<Response>;
     const route = await load<{ readonly GET: Handler; readonly PUT: Handler }>("Next.js");
@@ -121,24 +106,6 @@ describe("the program for", () => {
     const put = ask("/", { method: "PUT", body: '{"name":"Ann"}' });
     expect((await route.PUT(put, context)).status).toBe(204);
     expect(await (await route.GET(ask("/"), context)).json()).toEqual({ name: "Ann" });
-  });
-
-  test("Bun knows who is logged in", async () => {
-    const [port = 0] = await freePorts(1);
-    const program = build("Bun", textOf("Bun").replace("port: 3000", `port: ${port}`));
-    const app = `http://127.0.0.1:${port}`;
-    const child = spawn(join(PINNED, "bun"), [program], { stdio: "inherit" });
-    try {
-      const stranger = await until("the program to listen", () =>
-        fetch(app).catch(() => undefined),
-      );
-      expect([stranger.status, await stranger.text()]).toEqual([401, "Who are you?"]);
-      const login = await fetch(`${app}/login/ann`, { method: "POST" });
-      const cookie = login.headers.get("set-cookie")?.split(";")[0] ?? "";
-      expect(await (await fetch(app, { headers: { cookie } })).text()).toBe("Hello ann");
-    } finally {
-      await end(child);
-    }
   });
 
   test.skipIf(CHROMIUM === undefined)("a web page calls the node from a browser", async () => {
@@ -357,9 +324,9 @@ describe("an application that is a node itself", () => {
   afterAll(() => others.close());
 
   // The second run reuses the first run's directory, so the cluster sees the same node.
-  test.each(["node", "bun"])("on %s keeps sessions and pages in the cluster", async (runtime) => {
+  test.each(["node", "bun"])("on %s keeps its pages in the cluster", async (runtime) => {
     const [port = 0, peerPort] = await freePorts(2);
-    const text = textOf("Inside a Hono application")
+    const text = textOf("A node inside a Hono application")
       .replace("shop-data", join(directory, "shop"))
       .replace("127.0.0.1:7081", `127.0.0.1:${peerPort}`)
       .replace("http://127.0.0.1:7071", others.peerUrlOf(0))
@@ -374,16 +341,12 @@ describe("an application that is a node itself", () => {
     try {
       const app = `http://127.0.0.1:${port}`;
       const responds = () => fetch(app).catch(() => undefined);
-      expect((await until("the application to listen", responds)).status).toBe(401);
-      const login = await fetch(`${app}/login/ann`, { method: "POST" });
-      const cookie = login.headers.get("set-cookie")?.split(";")[0] ?? "";
-      expect(await (await fetch(app, { headers: { cookie } })).text()).toBe("Hello ann");
-      const key = `/v1/kv/default/${cookie.replace("=", ":")}`;
-      for (const { url } of others.nodes) {
-        expect(await (await fetch(url + key)).json()).toEqual({ user: "ann" });
-      }
+      expect((await until("the application to listen", responds)).status).toBe(404);
       const news = async () => await (await fetch(`${app}/news`)).text();
-      expect(await news()).toBe(await news());
+      const first = await news();
+      expect(await news()).toBe(first);
+      for (const { url } of others.nodes)
+        expect(await (await fetch(`${url}/v1/kv/default/news`)).json()).toBe(first);
       expect((await fetch(`${app}/kv/v1/cluster`)).status).toBe(401);
       const headers = { authorization: `Basic ${btoa("admin:p4ss")}` };
       const cluster = await fetch(`${app}/kv/v1/cluster`, { headers });
@@ -395,12 +358,6 @@ describe("an application that is a node itself", () => {
     expect(await ended).toBe(0);
   });
 });
-
-async function end(child: ChildProcess): Promise<void> {
-  const ended = new Promise((resolve) => child.once("exit", resolve));
-  child.kill();
-  await ended;
-}
 
 test("the examples of the client's manual run one after the other", () => {
   const recipe = [...programsOf("docs/guides/client.md").values()].find((text) =>

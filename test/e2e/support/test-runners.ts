@@ -1,7 +1,7 @@
-/** Runs the examples of docs/guides/testing.md, and the example Worker's tests, on the installed package. */
+/** Runs the examples of docs/guides/testing.md, and the example application's tests, on the installed package. */
 import { expect } from "bun:test";
 import { spawnSync } from "node:child_process";
-import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { cpSync, globSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 import { transformSync } from "esbuild";
@@ -143,11 +143,13 @@ export function expectGuideToPass(runner: Runner, folder: string): void {
   expectPasses(runner.command, at, runner.passed, 2 * TESTS.length + 1 + (underJsdom?.count ?? 0));
 }
 
-/** REQUIRES: `folder` resolves `gyre`, `gyre-client` and `hono`. */
-export function expectWorkerTestsToPass(folder: string): void {
-  const at = join(folder, "worker");
-  cpSync(join(ROOT, "docs/examples/worker"), at, { recursive: true });
-  const count = readFileSync(join(at, "worker.test.ts"), "utf8").match(/^test\(/gm)?.length;
-  const command = "node --test --test-isolation=none --test-reporter=tap";
-  expectPasses(command, at, /^# pass (\d+)$/m, count ?? Number.NaN);
+/** REQUIRES: `folder` resolves `gyre`, `gyre-client`, `hono` and `zod`. */
+export function expectExampleTestsToPass(folder: string): void {
+  const at = join(folder, "example");
+  cpSync(join(ROOT, "docs/examples/app"), at, { recursive: true });
+  const tests = globSync("*.test.ts", { cwd: at }).flatMap(
+    (name) => readFileSync(join(at, name), "utf8").match(/^test\(/gm) ?? [],
+  );
+  expect(tests.length).toBeGreaterThan(10);
+  expectPasses("node --test --test-reporter=tap", at, /^# pass (\d+)$/m, tests.length);
 }

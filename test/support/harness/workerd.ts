@@ -15,6 +15,7 @@ export interface WorkerOptions {
   /** The text of one ES module. */
   readonly script: string;
   readonly compatibilityDate: string;
+  readonly compatibilityFlags?: readonly string[];
   /** The members of `env`, each a JSON value. */
   readonly bindings: Readonly<Record<string, unknown>>;
   /** The PEM text of the only CA that the Worker trusts. */
@@ -37,7 +38,7 @@ function workerdPath(): string {
   }
 }
 
-function configOf({ compatibilityDate, bindings }: WorkerOptions): string {
+function configOf({ compatibilityDate, compatibilityFlags = [], bindings }: WorkerOptions): string {
   const members = Object.entries(bindings).map(
     ([name, value]) => `(name = "${name}", json = ${JSON.stringify(JSON.stringify(value))})`,
   );
@@ -48,6 +49,7 @@ function configOf({ compatibilityDate, bindings }: WorkerOptions): string {
         (name = "main", worker = (
           modules = [(name = "worker.js", esModule = embed "worker.js")],
           compatibilityDate = "${compatibilityDate}",
+          compatibilityFlags = ${JSON.stringify(compatibilityFlags)},
           bindings = [${members.join(", ")}])),
         (name = "internet", network = (
           allow = ["local"],

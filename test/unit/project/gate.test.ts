@@ -20,8 +20,10 @@ const FOUND_FILES = globSync(
   { cwd: ROOT, exclude: (path) => path.includes("node_modules") },
 );
 /** An application's own tests. They need the installed package, so package.test.ts runs them instead of a step. */
-const EXAMPLE_FILE = "docs/examples/worker/worker.test.ts";
-const ALL_FILES = FOUND_FILES.filter((path) => path !== EXAMPLE_FILE);
+const EXAMPLE_FILES = FOUND_FILES.filter((path) =>
+  /^docs\/examples\/app\/\w+\.test\.ts$/.test(path),
+);
+const ALL_FILES = FOUND_FILES.filter((path) => !EXAMPLE_FILES.includes(path));
 const END_TO_END_FILES = ALL_FILES.filter((path) => path.startsWith("test/e2e/"));
 const UNIT_FILES = ALL_FILES.filter((path) => !END_TO_END_FILES.includes(path));
 const GATE = ["quick", "full"];
@@ -55,9 +57,9 @@ function releaseSuites(nodesOn?: "bun"): string[] {
 
 test("the gate runs every test file", () => {
   expect(ALL_FILES).toContain("test/unit/project/gate.test.ts");
-  expect(leftOut(FOUND_FILES, GATE)).toEqual([EXAMPLE_FILE]);
+  expect(leftOut(FOUND_FILES, GATE)).toEqual(EXAMPLE_FILES);
   const packageTest = readFileSync(join(ROOT, "test/e2e/package.test.ts"), "utf8");
-  expect(packageTest).toContain("expectWorkerTestsToPass(");
+  expect(packageTest).toContain("expectExampleTestsToPass(");
 });
 
 test("npm test runs every unit test that is not slow", () => {

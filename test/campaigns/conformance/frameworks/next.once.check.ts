@@ -32,7 +32,7 @@ function page(read: string, { top = "", first = "" } = {}): string {
 
 /** The code in the guide's table that begins like this, with another lifetime than a minute. */
 function recipe(begin: string, seconds = 3600): string {
-  const spans = sectionOf("use-it-from.md", "Without Cache Components").split("`");
+  const spans = sectionOf("platforms.md", "Without Cache Components").split("`");
   const code = spans.find((span) => span.startsWith(begin));
   assert(code, `The guide has no recipe with ${begin}`);
   return code.replace("60", String(seconds));
@@ -42,7 +42,7 @@ function recipe(begin: string, seconds = 3600): string {
 async function deploy(cacheComponents: boolean, pages: Files) {
   const options = (await namespaceOf("atomic"))(0);
   const client = createClient(options);
-  const [, route = ""] = /```ts\n(.*?)```/s.exec(sectionOf("use-it-from.md", "Next.js")) ?? [];
+  const [, route = ""] = /```ts\n(.*?)```/s.exec(sectionOf("platforms.md", "Next.js")) ?? [];
   // With `agentUpgrade`, a build would ask the network for newer versions.
   const experimental = { cpus: 1, agentUpgrade: false, turbopackFileSystemCacheForBuild: false };
   const config = {
@@ -129,7 +129,7 @@ async function withCacheComponents(): Promise<void> {
   const cached = { first: '"use cache"' };
   const mixed = { top: `async function cached() { "use cache"; return await ${COALESCED}; }` };
   const site = await deploy(true, {
-    ...filesIn(sectionOf("use-it-from.md", "With Cache Components")),
+    ...filesIn(sectionOf("platforms.md", "With Cache Components")),
     "app/cached/page.js": page(READ, cached),
     "app/cached-coalesced/page.js": page(
       `Promise.all([${COALESCED}, coalesced.get("k")]).then(([a]) => a)`,
