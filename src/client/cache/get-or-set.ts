@@ -1,4 +1,5 @@
 /** Implements GyreClient.getOrSet (docs/internals/client.md). */
+import { type Bounds, checkReachable } from "../confinement/guard.ts";
 import type { GetOrSetOptions } from "../contract/cache-types.ts";
 import {
   cannotUse,
@@ -19,9 +20,8 @@ import { SharedLoads, type Text } from "./shared-loads.ts";
 
 const OPTIONS: Known<GetOrSetOptions> = { ...CALL_OPTIONS, ttl: true };
 
-interface Context extends Link {
+interface Context extends Link, Bounds {
   readonly endpoints: readonly string[];
-  readonly prefix: string;
   /** Undefined in a Worker. */
   readonly turns: unknown;
 }
@@ -38,6 +38,8 @@ export async function getOrSet(
 ): Promise<unknown> {
   checkArguments(key, load, options);
   const { namespace = client.namespace, signal } = options;
+  // While the store is skipped, no request is sent that could be refused.
+  checkReachable(context, namespace);
   signal?.throwIfAborted();
   const group = JSON.stringify([context.endpoints.toSorted(), context.headers, namespace]);
   const cached = new CachedKey(context, client, group, key, options);

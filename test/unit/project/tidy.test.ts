@@ -85,7 +85,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     coalesce: ["contract", "transport", "endpoints", "calls", "batching", "queue"],
     confinement: ["contract", "transport"],
     watch: ["contract", "transport", "encoding", "endpoints", "confinement"],
-    cache: ["contract", "transport", "encoding"],
+    cache: ["contract", "transport", "encoding", "confinement"],
     operations: ["contract", "transport", "encoding", "confinement", "watch", "cache"],
     routing: [
       "contract",

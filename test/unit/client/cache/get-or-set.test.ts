@@ -273,6 +273,29 @@ claim("in a Worker, a request that is cancelled in its load is soon replaced", a
   expect([value, tookMs < HEARTBEAT_LAPSE_MS + SLACK_MS]).toEqual([1, true]);
 });
 
+describe("clients from with()", () => {
+  claim("share a load only within their prefix, also without the store", async (key) => {
+    const process = cluster.client();
+    const callers = (name: string) =>
+      all(4, (i) => process.with({ prefix: `${key}${i >> 1}:` }).getOrSet(name, slow(i >> 1), TTL));
+    expect(await callers("a")).toEqual([0, 0, 1, 1]);
+    expect([await process.getJson(`${key}1:a`), process.sent.length]).toEqual([1, 4 + 2 * 3 + 1]);
+    process.intercept = () => refusal(503, "unavailable");
+    expect(await callers("b")).toEqual([0, 0, 1, 1]);
+  });
+
+  claim("get no load of another namespace while the store is skipped", async (key) => {
+    const process = cluster.client();
+    process.intercept = never;
+    const options = { ...TTL, namespace: "default" };
+    await process.getOrSet(key, () => 0, options);
+    const other = process.getOrSet(key, slow("secret"), options);
+    const confined = process.with({ namespace: "atomic" }).getOrSet(key, () => "own", options);
+    expect(await confined.catch((error) => error)).toBeInstanceOf(TypeError);
+    await other;
+  });
+});
+
 describe("a loaded value", () => {
   claim("of null is stored, and of undefined is not", async (key) => {
     const client = cluster.client();
