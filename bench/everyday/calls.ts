@@ -1,4 +1,5 @@
-/** The calls for sessions, caches and tenants, each after the calls that it is made of. */
+/** The calls for sessions, caches, tenants and typed values, each after the calls that it is made of. */
+import { z } from "zod";
 import type { GyreClient } from "../../src/client/client.ts";
 import { median } from "../usual.ts";
 
@@ -6,6 +7,12 @@ import { median } from "../usual.ts";
 type Call = (caller: number) => Promise<unknown>;
 
 const VALUE = { name: "Ann", email: "ann@example.com", roles: ["owner", "billing"], visits: 7 };
+const schema = z.object({
+  name: z.string(),
+  email: z.string(),
+  roles: z.array(z.string()),
+  visits: z.number(),
+});
 const ttl = 86_400;
 
 /** Stores the keys that the calls read. Returns the calls by their titles. */
@@ -28,6 +35,7 @@ export async function prepareCalls(
     "`getAndTouch` with `ifTtlBelow`": (caller) =>
       client.getAndTouch(keyOf(caller), { ...atomic, ttl, ifTtlBelow: ttl / 2 }),
     "`getJson`": (caller) => client.getJson(keyOf(caller)),
+    "`getJson` with `schema`": (caller) => client.getJson(keyOf(caller), { schema }),
     "`with`, then `getJson`": (caller) =>
       client.with({ prefix: "tenant:" }).getJson(String(caller)),
     "`getOrSet`, a hit": (caller) => client.getOrSet(keyOf(caller), () => VALUE, { ttl }),
@@ -37,6 +45,8 @@ export async function prepareCalls(
       await client.putJson(key, VALUE, { ttl });
     },
     "`getOrSet`, a miss": () => client.getOrSet(newKey(), () => VALUE, { ttl }),
+    "`putJson`": () => client.putJson(newKey(), VALUE),
+    "`putJson` with `schema`": () => client.putJson(newKey(), VALUE, { schema }),
   };
 }
 

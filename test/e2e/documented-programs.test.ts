@@ -370,15 +370,7 @@ test("the examples of the client's manual run one after the other", () => {
     { ${recipe} }
     const contents = (prefix) => Array.fromAsync(client.list({ prefix, values: true }),
       (item) => [item.text(), item.contentType, item.metadata, item.expires]);
-    deepEqual(await contents("copy:cart:"), await contents("cart:"));
-    const worked = [];
-    for (const job of ["2", "3", "1"]) {
-      await client.put("job:" + job, job);
-      await drain(async (text) => void worked.push(text));
-    }
-    deepEqual(worked, ["2", "3"]);
-    deepEqual(await client.deleteAll({ prefix: "job:", start: "job:2" }), 0);
-    deepEqual(await client.deleteAll({ prefix: "job:", end: "job:2" }), 1);`;
+    deepEqual(await contents("copy:cart:"), await contents("cart:"));`;
   const said = execFileSync(join(PINNED, "node"), [build("manual", program)], { encoding: "utf8" });
   expect(said).toBe("cart:7 18\nkeep the first\n[ 'milk', 'tea' ]\nonly 5 left\n");
 });

@@ -66,7 +66,7 @@ export function createApp(requests = REQUESTS): Hono<Env> {
     const { gyre, address } = c.env;
     const form = await bodyOf(c, SignUp);
     const flags = gyre.with({ namespace: "board-flags" });
-    if ((await flags.getJson("signup-closed", { consistency: "one" })) === true)
+    if (await flags.getJson("signup-closed", { consistency: "one", schema: z.boolean() }))
       return c.text("Sign-up is closed", 403);
     await limit(gyre, LOGINS, sha256(address));
     const tenantId = await signUp(gyre, form);

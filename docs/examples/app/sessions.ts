@@ -31,7 +31,7 @@ export async function findSession(gyre: GyreClient, cookie = ""): Promise<Sessio
   const key = `session:${sha256(secret)}`;
   const [session, profile] = await Promise.all([
     tenant.getAndTouch(key, { ttl, ifTtlBelow }),
-    tenant.getJson("profile").then(Profile.optional().parse),
+    tenant.getJson("profile", { schema: Profile }),
   ]);
   return session && profile && { tenantId, tenant, name: profile.name, key };
 }

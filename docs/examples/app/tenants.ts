@@ -41,7 +41,7 @@ export async function logIn(
   gyre: GyreClient,
   form: z.infer<typeof Login>,
 ): Promise<string | undefined> {
-  const account = await gyre.getJson(accountKey(form.email)).then(Account.optional().parse);
+  const account = await gyre.getJson(accountKey(form.email), { schema: Account });
   return (await isPassword(form.password, account?.passwordHash)) ? account?.tenantId : undefined;
 }
 

@@ -88,7 +88,9 @@ export class RestoreServers {
     for (const [index, server] of this.#servers.entries()) {
       const obstacle = this.#admit(server, identities[index] ?? null);
       if (obstacle === null || isQuiet || this.#servers.length === 1) continue;
-      await platform.stderr.write(`${server.url} takes no turns: ${terminalName(obstacle)}\n`);
+      await platform.stderr.write(
+        `${server.url} is used only for failover: ${terminalName(obstacle)}\n`,
+      );
     }
   }
 

@@ -12,13 +12,16 @@ import {
 import { toJson } from "../contract/json.ts";
 import { type Known, refuseUnknown } from "../contract/known-options.ts";
 import { CALL_OPTIONS } from "../contract/option-names.ts";
+import { checkSchema, type SchemaOption, validate } from "../contract/schema.ts";
 import type { GetResult, GyreClient } from "../contract/types.ts";
 import { liveValues } from "../encoding/responses.ts";
 import type { Link } from "../transport/request.ts";
 import { CachedKey } from "./cached-key.ts";
 import { SharedLoads, type Text } from "./shared-loads.ts";
 
-const OPTIONS: Known<GetOrSetOptions> = { ...CALL_OPTIONS, ttl: true };
+export type CacheOptions = GetOrSetOptions & SchemaOption<unknown, unknown>;
+
+const OPTIONS: Known<CacheOptions> = { ...CALL_OPTIONS, ttl: true, schema: true };
 
 interface Context extends Link, Bounds {
   readonly endpoints: readonly string[];
@@ -34,16 +37,19 @@ export async function getOrSet(
   client: GyreClient,
   key: string,
   load: () => unknown,
-  options: GetOrSetOptions,
+  options: CacheOptions,
 ): Promise<unknown> {
   checkArguments(key, load, options);
-  const { namespace = client.namespace, signal } = options;
+  const { namespace = client.namespace, signal, schema } = options;
   // While the store is skipped, no request is sent that could be refused.
   checkReachable(context, namespace);
   signal?.throwIfAborted();
   const group = JSON.stringify([context.endpoints.toSorted(), context.headers, namespace]);
   const cached = new CachedKey(context, client, group, key, options);
-  const decode: Decode = async (text) => text && JSON.parse(text);
+  const decode: Decode = async (text) => {
+    const value: unknown = text && JSON.parse(text);
+    return schema && text ? await validate(schema, "new value", key, value) : value;
+  };
   const id = JSON.stringify([group, context.prefix, key]);
   const loads = new SharedLoads(context, !context.turns, id, signal);
   try {
@@ -55,7 +61,10 @@ export async function getOrSet(
       fill(cached, got, decode, async () => {
         beforeLoad();
         const value = await load();
-        return value === undefined ? value : toJson("a loaded value", value);
+        if (value === undefined) return undefined;
+        const loaded = toJson("a loaded value", value);
+        if (schema) await decode(loaded);
+        return loaded;
       }),
     );
     return await decode(text);
@@ -65,12 +74,13 @@ export async function getOrSet(
 }
 
 /** A bad option must fail a hit too, or it would only show once the value has expired. */
-function checkArguments(key: string, load: unknown, options: GetOrSetOptions): void {
+function checkArguments(key: string, load: unknown, options: CacheOptions): void {
   checkString("the key", key);
   checkFunction("load", load);
   const { ttl } = fieldsOf(options, "{ ttl: 60 }");
   refuseUnknown("getOrSet", options, OPTIONS);
   checkCall(options);
+  checkSchema(options.schema);
   if (typeof ttl !== "number") throw wrongType("ttl", ttl, "seconds, or 0 for ever");
   if (!(ttl >= 0 && ttl < Infinity)) throw cannotUse(`${ttl} as ttl: want seconds, or 0 for ever`);
 }

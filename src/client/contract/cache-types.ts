@@ -1,5 +1,6 @@
 /** The public types of `getOrSet`. */
 import type { CallOptions } from "./call-options.ts";
+import type { Schema } from "./schema.ts";
 
 export interface GetOrSetOptions extends CallOptions {
   /** How long a loaded value is kept, in seconds; 0 for ever. */
@@ -14,5 +15,15 @@ export interface CacheMethods {
    * meanwhile. Concurrent callers share one load, and each gets its own copy. Undefined is returned but not stored.
    * If the store is full or unreachable, the call still returns what `load` does.
    */
-  getOrSet<T>(key: string, load: () => T | PromiseLike<T>, options: GetOrSetOptions): Promise<T>;
+  getOrSet<T>(
+    key: string,
+    load: () => T | PromiseLike<T>,
+    options: GetOrSetOptions & { readonly schema?: undefined },
+  ): Promise<T>;
+  /** Returns the schema's output. A cached value that fails it counts as missing, and a loaded one is an error. */
+  getOrSet<Input, Output>(
+    key: string,
+    load: () => Input | PromiseLike<Input>,
+    options: GetOrSetOptions & { readonly schema: Schema<Input, Output> },
+  ): Promise<Output>;
 }

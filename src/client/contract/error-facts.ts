@@ -6,7 +6,7 @@ export type PreconditionReason =
 
 /** What any error may have. */
 export interface ErrorFacts {
-  readonly code: string;
+  readonly code: ErrorCode;
   readonly reason: PreconditionReason | undefined;
   readonly value: number | undefined;
   readonly expiresAtMs: number | undefined;
@@ -14,6 +14,15 @@ export interface ErrorFacts {
   readonly siblings: number | undefined;
   readonly bytesMax: number | undefined;
 }
+
+/** `http_502` and its like come from a proxy. To compare a code that is not listed, use `String(error.code)`. */
+export type ErrorCode =
+  | CodeWithoutFacts
+  | "payload_too_large"
+  | "precondition_failed"
+  | "receipt_dropped"
+  | "too_many_siblings"
+  | `http_${number}`;
 
 type Only<Facts> = {
   readonly [Name in keyof ErrorFacts]: Name extends keyof Facts ? Facts[Name] : undefined;
@@ -23,6 +32,7 @@ type CodeWithoutFacts =
   | "bad_request"
   | "disk_full"
   | "forbidden"
+  | "headers_too_large"
   | "idempotency_mismatch"
   | "internal"
   | "invalid_context"
@@ -36,6 +46,7 @@ type CodeWithoutFacts =
   | "namespace_not_found"
   | "namespace_protected"
   | "namespace_restoring"
+  | "node_closed"
   | "not_a_number"
   | "not_formed"
   | "not_found"
@@ -76,10 +87,7 @@ export type KnownFacts =
   | Only<{ code: "payload_too_large"; bytesMax: number | undefined }>
   | Only<{ code: CodeWithoutFacts }>;
 
-/**
- * The code of a proxy or of a later version, so that `code` can be compared with any string. No comparison rules this
- * case out. Its facts are therefore `never`, which leaves those of a known code as they are.
- */
+/** The error of a proxy. Its facts are `never`, so a comparison of `reason` rules it out. */
 export type OtherFacts = {
-  readonly [Name in keyof ErrorFacts]: Name extends "code" ? string & {} : never;
+  readonly [Name in keyof ErrorFacts]: Name extends "code" ? `http_${number}` : never;
 };

@@ -76,7 +76,7 @@ export class GyreError<Facts extends ErrorFacts = ErrorFacts> extends Error {
     const quote = foreignText ? `. It said: ${foreignText}` : "";
     super(typeof detail === "string" && foreignText === undefined ? detail : summary + quote);
     this.status = status;
-    this.code = code;
+    this.code = code as Facts["code"];
     this.requestId = headers.get("x-request-id");
     this.indeterminate = problem["indeterminate"] === true;
     this.contended = problem["contended"] === true;

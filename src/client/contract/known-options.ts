@@ -32,6 +32,7 @@ const SYNONYMS: readonly (readonly [foreign: RegExp, name: string, advice?: stri
   [/^xx$|ifexists/, "ifMatch", 'Use ifMatch: "*"'],
   [/^(etag|version|revision|cas|ifeq|ifunchanged)/, "ifMatch"],
   [/^condition$/, "ifMatch", "Use ifNoneMatch or ifMatch"],
+  [/^delimiter$/, "prefix", "Lists have no folders: list a prefix, and split the keys yourself"],
   [/^(match|pattern|(starts|begins)with)$/, "prefix"],
   [/^((base)?ur[li]|host|server)s?$/, "endpoints"],
 ];

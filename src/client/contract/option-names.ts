@@ -113,6 +113,10 @@ export const PUT_OPTIONS: Known<PutOptions> = {
   metadata: true,
 };
 
+export const GET_JSON_OPTIONS: Known = { ...READ_OPTIONS, schema: true };
+
+export const PUT_JSON_OPTIONS: Known = { ...PUT_OPTIONS, schema: true };
+
 /** An update writes with the context of its own read. */
 const { context: _, ...WITHOUT_CONTEXT } = PUT_OPTIONS;
 
@@ -121,6 +125,8 @@ export const UPDATE_OPTIONS: Known<UpdateOptions> = {
   resolve: true,
   ifUnchanged: true,
 };
+
+export const UPDATE_JSON_OPTIONS: Known = { ...UPDATE_OPTIONS, schema: true };
 
 /** An operation may repeat the namespace of its batch. */
 const GET_FIELDS = { op: true, key: true, namespace: false };

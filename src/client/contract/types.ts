@@ -4,6 +4,7 @@ import type { CacheMethods } from "./cache-types.ts";
 import type { CallOptions } from "./call-options.ts";
 import type { NamespaceKind } from "./errors.ts";
 import type { ClientWorld, HttpRequest, HttpResponse } from "./http.ts";
+import type { SchemaOption } from "./schema.ts";
 import type { TokenMethods } from "./token-types.ts";
 import type { TransactionMethods } from "./transaction-types.ts";
 import type { GyreValue, PutValue, Readable } from "./value.ts";
@@ -101,8 +102,11 @@ export interface GyreClient extends CacheMethods, TokenMethods, TransactionMetho
   get(key: string, options?: ReadOptions): Promise<GetResult>;
   /** The value as text, or undefined if missing. Of several siblings returns the newest, unless `resolve` is given. */
   getText(key: string, options?: ReadOptions): Promise<string | undefined>;
-  /** Like getText, parsed as JSON. The type T is not checked. Rejects with SyntaxError if the value is not JSON. */
-  getJson<T = unknown>(key: string, options?: ReadOptions): Promise<T | undefined>;
+  /** Like getText, parsed as JSON, or else a SyntaxError. Only a `schema` checks T, and its output is returned. */
+  getJson<T = unknown>(
+    key: string,
+    options?: ReadOptions & SchemaOption<unknown, T>,
+  ): Promise<T | undefined>;
   /**
    * What `get` returns for each key, in order. Takes any number of keys, also repeated ones, and reads them in batches.
    * It is not a snapshot, and rejects if any key fails. `timeoutMs` applies to each request.
@@ -117,9 +121,13 @@ export interface GyreClient extends CacheMethods, TokenMethods, TransactionMetho
   put(key: string, value: PutValue | Blob | ByteStream, options?: PutOptions): Promise<WriteResult>;
   /**
    * Stores the value as JSON. The content type defaults to application/json. A part that JSON would lose, such as a
-   * promise, a Map or NaN, is a TypeError.
+   * promise, a Map or NaN, is a TypeError. A `schema` checks the value, which is stored as it is given.
    */
-  putJson(key: string, value: unknown, options?: PutOptions): Promise<WriteResult>;
+  putJson<T = unknown>(
+    key: string,
+    value: NotInferred<T>,
+    options?: PutOptions & SchemaOption<T, unknown>,
+  ): Promise<WriteResult>;
   delete(key: string, options?: WriteOptions): Promise<WriteResult>;
   /**
    * Adds a whole number (default: 1) to an atomic key or a counter. A missing key counts as 0. On an atomic key the add
@@ -175,11 +183,14 @@ export interface GyreClient extends CacheMethods, TokenMethods, TransactionMetho
     change: (values: readonly GyreValue[]) => Changed<PutValue>,
     options?: UpdateOptions,
   ): Promise<UpdateResult<PutValue> | undefined>;
-  /** Like update, for JSON. Without `resolve`, `change` gets what getJson returns. The write replaces all siblings. */
+  /**
+   * Like update, for JSON. The write replaces all siblings. A `schema` checks the old and the new value, but `change`
+   * gets the old one as it is stored: the schema's output may lack fields, or be transformed.
+   */
   updateJson<T = unknown>(
     key: string,
     change: (value: T | undefined) => Changed<T>,
-    options?: UpdateOptions,
+    options?: UpdateOptions & SchemaOption<T, unknown>,
   ): Promise<UpdateResult<T> | undefined>;
   /** Sends a raw request, for routes that have no method here. */
   send(request: HttpRequest): Promise<HttpResponse>;
@@ -194,6 +205,9 @@ export interface GyreClient extends CacheMethods, TokenMethods, TransactionMetho
    */
   with(options: WithOptions): GyreClient;
 }
+
+/** `NoInfer`, for compilers that lack it. */
+type NotInferred<T> = [T][T extends unknown ? 0 : never];
 
 export interface GyreSession extends GyreClient {
   /** Pass this to `session()` to resume the session elsewhere. Null before the first response. */
@@ -297,8 +311,8 @@ export interface ReadOptions extends CallOptions {
 }
 
 export interface ConditionalReadOptions extends ReadOptions {
-  /** The `etag` of an earlier get with the same options. Undefined gets the value in any case. */
-  readonly ifNoneMatch: string | undefined;
+  /** The `etag` of an earlier get with the same options. Undefined or null gets the value in any case. */
+  readonly ifNoneMatch: string | null | undefined;
 }
 
 export interface Unchanged {
@@ -327,9 +341,9 @@ export interface WriteOptions extends CallOptions {
   /** The causal context from an earlier response. If absent or null, the write is blind. Undefined is a TypeError. */
   readonly context?: string | null;
   /** An ETag, or "*" for any value. Undefined and null are a TypeError, as they would make the write unconditional. */
-  readonly ifMatch?: string;
+  readonly ifMatch?: string | null;
   /** Usually "*": the key must be missing. Undefined and null are a TypeError. */
-  readonly ifNoneMatch?: string;
+  readonly ifNoneMatch?: string | null;
   /** Up to 64 bytes. Lets the client retry the write after a lost response, until another write has replaced it. */
   readonly idempotencyKey?: string | undefined;
   /** For atomic keys: numbers the writes that share an `idempotencyKey`, which must be sent one after another. */
@@ -357,8 +371,8 @@ export interface AddOptions extends WriteOptions {
   readonly atMs?: number | undefined;
   /** Seconds from now. Applies only if the add creates the key. */
   readonly ttl?: number | undefined;
-  /** Unix seconds. Use instead of `ttl`. */
-  readonly expires?: number | undefined;
+  /** Unix seconds; null for never. Use instead of `ttl`. */
+  readonly expires?: number | null | undefined;
 }
 
 export interface AddResult {
@@ -376,7 +390,7 @@ export interface AddResult {
 export type TouchOptions = WriteOptions & {
   /** Nothing changes unless the value has fewer seconds left. The result then shows the key as it is. */
   readonly ifTtlBelow?: number | undefined;
-} & ({ readonly ttl: number } | { readonly expires: number });
+} & ({ readonly ttl: number } | { readonly expires: number | null });
 
 export interface TouchResult {
   readonly revision: number;
@@ -394,8 +408,8 @@ export interface TakenValue extends GyreValue {
 export interface PutOptions extends WriteOptions {
   /** Seconds from now, fractions allowed; 0 for never. */
   readonly ttl?: number | undefined;
-  /** Unix seconds. Use instead of `ttl`. */
-  readonly expires?: number | undefined;
+  /** Unix seconds; null for never. Use instead of `ttl`. */
+  readonly expires?: number | null | undefined;
   /** Default: application/octet-stream. */
   readonly contentType?: string | null | undefined;
   /** Any JSON value, up to 1024 bytes when serialized. */
@@ -533,8 +547,8 @@ export interface DeleteAllOptions extends CountOptions {
 /** As in WriteOptions. */
 interface BatchConditions {
   readonly context?: string | null;
-  readonly ifMatch?: string;
-  readonly ifNoneMatch?: string;
+  readonly ifMatch?: string | null;
+  readonly ifNoneMatch?: string | null;
   readonly idempotencyKey?: string;
   readonly sequence?: number;
   readonly issuedMs?: number;
@@ -546,7 +560,7 @@ export type BatchOperation =
       readonly op: "put";
       readonly key: string;
       readonly ttl?: number;
-      readonly expires?: number;
+      readonly expires?: number | null | undefined;
       readonly metadata?: unknown;
       readonly contentType?: string;
     } & BatchContent &
@@ -559,14 +573,14 @@ export type BatchOperation =
       readonly min?: number;
       readonly max?: number;
       readonly ttl?: number;
-      readonly expires?: number;
+      readonly expires?: number | null | undefined;
     } & BatchConditions)
   | ({
       readonly op: "touch";
       readonly key: string;
       readonly ifTtlBelow?: number;
       readonly ttl?: number;
-      readonly expires?: number;
+      readonly expires?: number | null | undefined;
     } & BatchConditions);
 
 type BatchContent =

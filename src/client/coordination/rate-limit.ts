@@ -11,7 +11,7 @@ import { type Algorithm, callFor, worldOf } from "./algorithm.ts";
 import { FixedWindow } from "./fixed.ts";
 import { explain } from "./kinds.ts";
 import { LocalWindow } from "./local.ts";
-import { checkWhole } from "./numbers.ts";
+import { checkWhole, shown } from "./numbers.ts";
 import { isOutage, OUTAGE_RETRY_MS, OUTAGE_TIMEOUT_MS } from "./outage.ts";
 import { SlidingWindow } from "./sliding.ts";
 
@@ -204,6 +204,6 @@ function windowMsOf(seconds: number): number {
   if (typeof seconds === "number" && seconds >= 0.001 && seconds <= WINDOW_SECONDS_MAX)
     return Math.round(seconds * 1000);
   throw new RangeError(
-    `Cannot use ${JSON.stringify(seconds)} as windowSeconds: want a number from 0.001 to ${WINDOW_SECONDS_MAX}`,
+    `Cannot use ${shown(seconds)} as windowSeconds: want a number from 0.001 to ${WINDOW_SECONDS_MAX}`,
   );
 }

@@ -57,6 +57,15 @@ function idempotencyKeyOf({
   return randomId();
 }
 
+type WithoutNull<Fields> = Omit<Fields, "expires"> & { readonly expires?: number | undefined };
+
+/** Results have an `expires` of null for never. On the wire that is a `ttl` of 0, which overrides a default TTL. */
+export function withNever<Fields extends object>(fields: Fields): WithoutNull<Fields> {
+  const { expires, ttl } = fields as { readonly expires?: unknown; readonly ttl?: unknown };
+  const sent = expires === null ? { ...fields, expires: undefined, ttl: ttl ?? 0 } : fields;
+  return sent as WithoutNull<Fields>;
+}
+
 export function writeHeaders(options: WriteOptions): Record<string, string> {
   const { context, ifMatch, ifNoneMatch, sequence, issuedMs } = options;
   const all = {
@@ -89,7 +98,7 @@ export function wireOperation(given: BatchOperation): object {
   const all: Readonly<Record<string, unknown>> = pickKnown(given, known);
   const { namespace: _, issuedMs, text, value, json, ...fields } = all;
   const operation = {
-    ...fields,
+    ...withNever(fields),
     context: given.context ?? undefined,
     issued: issuedMs,
     idempotencyKey: idempotencyKeyOf(given),

@@ -30,7 +30,7 @@ export async function getAndTouch(
   checkCall(options);
   refuseUnknown("getAndTouch", options, TOUCH_OPTIONS);
   // JSON would carry a key that a touch refuses.
-  keyPath("", key);
+  keyPath(client.namespace, key);
   const leftMs = defaults.pacer.countdown(options.timeoutMs);
   const call = () => ({ ...pickKnown(options, CALL_OPTIONS), timeoutMs: leftMs() });
   let touch = pickKnown(options, TOUCH_OPTIONS);

@@ -1,9 +1,8 @@
 /** The methods of a client and of a session: each checks its arguments, sends a request and reads the response. */
 
-import { getOrSet } from "../cache/get-or-set.ts";
+import { type CacheOptions, getOrSet } from "../cache/get-or-set.ts";
 import { confine } from "../confinement/guard.ts";
 import { wholeKey } from "../confinement/keys.ts";
-import type { GetOrSetOptions } from "../contract/cache-types.ts";
 import {
   cannotUse,
   checkFunction,
@@ -19,12 +18,15 @@ import { type Known, refuseUnknown } from "../contract/known-options.ts";
 import {
   ADD_OPTIONS,
   CALL_OPTIONS,
+  GET_JSON_OPTIONS,
   GET_OPTIONS,
+  PUT_JSON_OPTIONS,
   PAGE_OPTIONS,
   PUT_OPTIONS,
   READ_OPTIONS,
   WRITE_OPTIONS,
 } from "../contract/option-names.ts";
+import { checkSchema, type SchemaOption, validate } from "../contract/schema.ts";
 import type { CreatedToken, RevokedToken, TokenOptions } from "../contract/token-types.ts";
 import type {
   Entries,
@@ -106,6 +108,7 @@ import {
   longTimeoutMs,
   TOUCH_TERMS,
   type WithTouchTerms,
+  withNever,
   writeHeaders,
 } from "../encoding/writes.ts";
 import type { Outgoing, Requester } from "../transport/request.ts";
@@ -127,7 +130,7 @@ import { touch } from "./touch.ts";
 import { transact } from "./transact.ts";
 import { TransactionBuilder } from "./transaction-builder.ts";
 import { commit, readTogether } from "./transaction-requests.ts";
-import { BYTES, JSON_FORMAT, type Updater, updateKey } from "./update.ts";
+import { BYTES, jsonFormat, type Updater, updateKey } from "./update.ts";
 
 interface GetMode {
   readonly ifNoneMatch?: string | undefined;
@@ -245,9 +248,17 @@ export class Client implements GyreClient {
     return liveValues(this.#parse(await this.#get(key, options), key, options))[0]?.text();
   }
 
-  async getJson<T>(key: string, options: ReadOptions = {}): Promise<T | undefined> {
-    refuseUnknown("getJson", options, READ_OPTIONS);
-    return liveValues(this.#parse(await this.#get(key, options), key, options))[0]?.json();
+  async getJson<T>(
+    key: string,
+    options: ReadOptions & SchemaOption<unknown, T> = {},
+  ): Promise<T | undefined> {
+    refuseUnknown("getJson", options, GET_JSON_OPTIONS);
+    const schema = options?.schema;
+    checkSchema(schema);
+    const [value] = liveValues(this.#parse(await this.#get(key, options), key, options));
+    return schema && value
+      ? await validate(schema, "stored value", key, value.json())
+      : value?.json();
   }
 
   getMany<const Keys extends readonly string[]>(
@@ -346,14 +357,20 @@ export class Client implements GyreClient {
     }
   }
 
-  async putJson(key: string, value: unknown, options: PutOptions = {}): Promise<WriteResult> {
+  async putJson(
+    key: string,
+    value: unknown,
+    options: PutOptions & SchemaOption<unknown, unknown> = {},
+  ): Promise<WriteResult> {
     checkWrite(options);
-    refuseUnknown("putJson", options, PUT_OPTIONS);
+    refuseUnknown("putJson", options, PUT_JSON_OPTIONS);
+    checkSchema(options.schema);
     const contentType = options.contentType ?? JSON_TYPE;
-    return await this.put(key, toJson("a value", value), {
-      ...pickKnown(options, PUT_OPTIONS),
-      contentType,
-    });
+    const put = { ...pickKnown(options, PUT_OPTIONS), contentType };
+    const text = toJson("a value", value);
+    // What a reader will get is checked, in which a Date has become a string.
+    if (options.schema) await validate(options.schema, "new value", key, JSON.parse(text));
+    return await this.put(key, text, put);
   }
 
   async delete(key: string, options: WriteOptions = {}): Promise<WriteResult> {
@@ -371,7 +388,9 @@ export class Client implements GyreClient {
     headers: Record<string, string>,
     body?: Bytes | Blob | Upload,
   ): Promise<WriteResult> {
-    const query = pick(options, "consistency", "w", "sloppy", "conflict", "ttl", "expires");
+    const query = withNever(
+      pick(options, "consistency", "w", "sloppy", "conflict", "ttl", "expires"),
+    );
     const response = await this.#onKey(
       key,
       options,
@@ -407,7 +426,7 @@ export class Client implements GyreClient {
     return getAndTouch(this.#defaults, this, key, options);
   }
 
-  getOrSet<T>(key: string, load: () => T | PromiseLike<T>, options: GetOrSetOptions): Promise<T> {
+  getOrSet<T>(key: string, load: () => T | PromiseLike<T>, options: CacheOptions): Promise<T> {
     return getOrSet(this.#defaults, this, key, load, options) as Promise<T>;
   }
 
@@ -419,7 +438,10 @@ export class Client implements GyreClient {
   }
 
   #change(key: string, change: ChangeQuery, options: PutOptions = {}): Promise<HttpResponse> {
-    const query = { ...change, ...pick(options, "consistency", "w", "sloppy", "ttl", "expires") };
+    const query = {
+      ...change,
+      ...withNever(pick(options, "consistency", "w", "sloppy", "ttl", "expires")),
+    };
     return this.#onKey(key, options, query, {
       method: "POST",
       headers: writeHeaders(options),
@@ -507,9 +529,10 @@ export class Client implements GyreClient {
   updateJson<T>(
     key: string,
     change: (value: T | undefined) => Changed<T>,
-    options: UpdateOptions = {},
+    options: UpdateOptions & SchemaOption<T, unknown> = {},
   ): Promise<UpdateResult<T> | undefined> {
-    return updateKey<T | undefined, T>(this.#updater(), JSON_FORMAT, key, change, options);
+    const format = jsonFormat<T>(key, options?.schema);
+    return updateKey<T | undefined, T>(this.#updater(), format, key, change, options);
   }
 
   #updater(): Updater {

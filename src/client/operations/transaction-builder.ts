@@ -1,4 +1,5 @@
 /** Collects the operations of a transaction, in their wire form. */
+import { withNever } from "../encoding/writes.ts";
 import {
   cannotUse,
   checkNamespace,
@@ -145,7 +146,5 @@ function optionFields(method: string, options: object, known: Known): object {
   checkWrite(options);
   refuseUnknown(`a transaction's ${method}`, options, { ...known, namespace: false });
   const fields: TransactionPutOptions = pickKnown(options, known);
-  // A value that never expires is read with null, which nodes refuse. Without any expiry, a default TTL would apply.
-  const isForever = fields.expires === null && fields.ttl === undefined;
-  return isForever ? { ...fields, expires: undefined, ttl: 0 } : fields;
+  return withNever(fields);
 }

@@ -48,6 +48,6 @@ function isWeak({ consistency, w }: UpdateOptions, read: HttpResponse): boolean 
 function holds({ ifMatch, ifNoneMatch }: UpdateOptions, etag: string | undefined): boolean {
   const matches = (tags: string): boolean =>
     etag !== undefined && (tags === "*" || tags.includes(etag));
-  if (ifMatch !== undefined && !matches(ifMatch)) return false;
-  return ifNoneMatch === undefined || !matches(ifNoneMatch);
+  if (ifMatch && !matches(ifMatch)) return false;
+  return !ifNoneMatch || !matches(ifNoneMatch);
 }

@@ -4,8 +4,14 @@ import { cannotUse, checkCall, checkFunction, checkWrite } from "../contract/che
 import { type GyreError, ownError } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
 import { toJson } from "../contract/json.ts";
-import { refuseUnknown } from "../contract/known-options.ts";
-import { PUT_OPTIONS, UPDATE_OPTIONS, WRITE_OPTIONS } from "../contract/option-names.ts";
+import { type Known, refuseUnknown } from "../contract/known-options.ts";
+import {
+  PUT_OPTIONS,
+  UPDATE_JSON_OPTIONS,
+  UPDATE_OPTIONS,
+  WRITE_OPTIONS,
+} from "../contract/option-names.ts";
+import { checkSchema, type Schema, type SchemaOption, validate } from "../contract/schema.ts";
 import type {
   Changed,
   GyreClient,
@@ -39,31 +45,49 @@ export interface Updater {
 /** How update and updateJson differ. */
 interface Format<Given, Next> {
   readonly method: string;
+  readonly known: Known;
   /** The conflict policy of the read. Its absence leaves it to the options or the namespace, as a get does. */
   readonly conflict?: "siblings";
   /** Of a value that has no predecessor. */
   readonly contentType?: string;
   /** @throws GyreError if the function cannot be given all of them. */
-  decode(values: readonly GyreValue[], key: string, endpoint: string): Given;
-  encode(next: Next): PutValue;
+  decode(values: readonly GyreValue[], endpoint: string): Given | Promise<Given>;
+  encode(next: Next): PutValue | Promise<PutValue>;
+  /** Whether the function has changed the argument that `decode` made of the values. */
+  isChanged?(given: Given, values: readonly GyreValue[]): boolean;
 }
 
 export const BYTES: Format<readonly GyreValue[], PutValue> = {
   method: "update",
+  known: UPDATE_OPTIONS,
   conflict: "siblings",
   decode: (values) => values,
   encode: (next) => next,
 };
 
-export const JSON_FORMAT = {
-  method: "updateJson",
-  contentType: JSON_TYPE,
-  decode: <T>(values: readonly GyreValue[], key: string, endpoint: string) => {
-    if (values.length > 1) throw severalValues(key, values.length, endpoint);
-    return values[0] && exactJson<T>(values[0], key);
-  },
-  encode: (next: unknown) => toJson("a value", next),
-};
+export function jsonFormat<T>(
+  key: string,
+  schema: Schema<T, unknown> | undefined,
+): Format<T | undefined, T> {
+  return {
+    method: "updateJson",
+    known: UPDATE_JSON_OPTIONS,
+    contentType: JSON_TYPE,
+    decode: async (values, endpoint) => {
+      if (values.length > 1) throw severalValues(key, values.length, endpoint);
+      const [old] = values;
+      if (old && schema) await validate(schema, "stored value", key, old.json());
+      return old && exactJson<T>(old, key);
+    },
+    encode: async (next) => {
+      const text = toJson("a value", next);
+      if (schema) await validate(schema, "new value", key, JSON.parse(text));
+      return text;
+    },
+    isChanged: (given, [old]) =>
+      old !== undefined && JSON.stringify(given) !== JSON.stringify(exactJson(old, key)),
+  };
+}
 
 export async function updateKey<Given, Next>(
   updater: Updater,
@@ -75,7 +99,8 @@ export async function updateKey<Given, Next>(
   checkFunction("the update function", change);
   checkWrite(options);
   checkCall(options);
-  refuseUnknown(format.method, options, UPDATE_OPTIONS);
+  refuseUnknown(format.method, options, format.known);
+  checkSchema((options as SchemaOption<unknown, unknown>).schema);
   if (options.ifUnchanged && (options.ifMatch ?? options.ifNoneMatch))
     throw cannotUse("ifUnchanged together with ifMatch or ifNoneMatch: pass only one of them");
   const attempts = new Attempts(updater.defaults, options, READS_PER_WRITE);
@@ -117,8 +142,14 @@ async function repeatUpdate<Given, Next>(
     if (refused && refused.etag === etag) throw refused.error;
     if (lost && isKeyUsedUp()) throw lost;
     const values = liveValues(got);
-    const value = await change(format.decode(values, key, response.endpoint));
+    const argument = await format.decode(values, response.endpoint);
+    const value = await change(argument);
+    if (value === undefined && format.isChanged?.(argument, values))
+      throw cannotUse(
+        "an update function that changes its argument and returns nothing: return the new value",
+      );
     if (value === undefined) return undefined;
+    const encoded = value === null ? null : await format.encode(value);
     const condition = conditionOf(given, response, etag, isAtomic());
     // An atomic key without a value cannot be told from a plain one, and refuses an outdated context too.
     const mayLose = (condition?.mayLose ?? true) && !isKeyUsedUp();
@@ -128,7 +159,6 @@ async function repeatUpdate<Given, Next>(
       ...(condition && { ...condition.fields, conflict }),
       context: got.context,
     };
-    const encoded = value === null ? null : format.encode(value);
     const terms = isStrict ? {} : touchTermsOf(given, response, value === null);
     let expires: number | undefined;
     try {

@@ -57,13 +57,17 @@ function released(error: unknown, either: GyreError | GyreConnectionError): unkn
   if (error instanceof GyreError) {
     const plain: GyreError = error;
     let { code } = error;
-    if (error.code === "code_of_a_proxy") code = error.message;
+    if (error.code === "http_502") code = "unavailable";
+    // @ts-expect-error: the code is misspelled.
+    if (error.code === "quota_exceded") code = "internal";
+    // @ts-expect-error: also on an error that `instanceof` has not narrowed.
+    if (plain.code === "not_fund") code = "internal";
     seen.push(code.toUpperCase(), plain.problem["reason"]);
   }
   return seen;
 }
 
-test("programs may still compare any code, read the problem, and extend the class", () => {
-  const error = new Tagged(HEAD, { code: "code_of_a_proxy", detail: "no", reason: "why" });
-  expect(released(error, error)).toEqual([412, "mine", "NO", "why"]);
+test("programs may compare only codes that exist, and may read the problem, and extend the class", () => {
+  const error = new Tagged(HEAD, { code: "http_502", detail: "no", reason: "why" });
+  expect(released(error, error)).toEqual([412, "mine", "UNAVAILABLE", "why"]);
 });

@@ -118,14 +118,14 @@ test("a batch whose address dies is loaded through another", async () => {
   expect(await contents(cluster, "failover")).toEqual(await contents(source, "default"));
 });
 
-test("an address of another region, version or cluster takes no turns", async () => {
+test("an address of another region, version or cluster is used only for failover", async () => {
   const older = reporting({ version: "0.8.0" });
   const { run, posts } = through(node(0), node(2), older, source.server, dead, node(1));
   await withServers(run, async (servers) => {
     for (let turn = 0; turn < 4; turn++) await servers.attempt(EMPTY_CHECK);
   });
   expect(posts).toEqual(["0 check", "5 check", "0 check", "5 check"]);
-  expect(run.errText().match(/\d(?= takes no turns)/g)).toEqual(["1", "2", "3", "4"]);
+  expect(run.errText().match(/\d(?= is used only for failover)/g)).toEqual(["1", "2", "3", "4"]);
 });
 
 test("an address rests after a failure, and returns once it responds again", async () => {
