@@ -16,8 +16,6 @@ export interface Bounds {
 
 /** Settings hold no keys. Locks, limiters and adapters look them up, as any token of the namespace may. */
 const SETTINGS = /^\/v1\/namespaces\/[^/?]+$/;
-/** URL parsers and proxies drop such a segment, and the start of the prefix would be taken for the namespace. */
-const DROPPED_SEGMENT = /^\.*$/;
 
 /** Its `send` rejects with TypeError for a request that is not within the bounds. */
 export function confine(requester: Requester, bounds: Bounds): Requester {
@@ -43,6 +41,4 @@ export function checkReachable(bounds: Bounds, namespace: string): void {
     throw cannotUse(
       `the namespace ${JSON.stringify(namespace)}: with() has confined this client to ${JSON.stringify(bounds.namespace)}. For several namespaces, give with() only the prefix`,
     );
-  if (bounds.prefix && DROPPED_SEGMENT.test(namespace))
-    throw cannotUse(`${JSON.stringify(namespace)} as a namespace`);
 }

@@ -4,7 +4,7 @@ import type { CallOptions } from "./call-options.ts";
 type AdminCallOptions = Omit<CallOptions, "namespace">;
 
 export interface TokenMethods {
-  /** Needs the permission `admin`. Only this result has the secret, so a call that may have been executed is not retried. */
+  /** Needs the permission `admin`. Only the result has the secret, so the call is never repeated. */
   createToken(options: TokenOptions): Promise<CreatedToken>;
   /** Needs the permission `admin`. It is permanent, and may be repeated. An unknown id rejects with `not_found`. */
   revokeToken(id: string, options?: AdminCallOptions): Promise<RevokedToken>;

@@ -239,7 +239,9 @@ export class Client implements GyreClient {
     options: Partial<ConditionalReadOptions> = {},
   ): Promise<GetResult | Unchanged> {
     refuseUnknown("get", options, GET_OPTIONS);
-    const response = await this.#get(key, options, { ifNoneMatch: options.ifNoneMatch });
+    const response = await this.#get(key, options, {
+      ifNoneMatch: options.ifNoneMatch ?? undefined,
+    });
     return response.status === 304 ? readUnchanged(response) : this.#parse(response, key, options);
   }
 

@@ -187,3 +187,12 @@ describe("a list", () => {
     expect((await scene.client.send({ ...request, accept: [200, 400] })).status).toBe(400);
   });
 });
+
+test.each(["", ".", ".."])(
+  "the namespace %j, which a URL would lose, is refused",
+  async (namespace) => {
+    const error = await reasonOf(scene.client.put("default/a", "x", { namespace }));
+    expect(String(error)).toContain("as a namespace");
+    expect(scene.sent).toEqual([]);
+  },
+);
