@@ -69,7 +69,7 @@ export class PeerTls implements PeerTlsStatus, PlaintextSwitch {
     if ("Deno" in globalThis) {
       throw new Error(
         "Cannot use TLS between nodes on Deno: run this node on Node or Bun, or give it --peer-tls off, and no " +
-          "other option for peer TLS, to send keys and values in plaintext (docs/operations/encryption.md)",
+          "other option for peer TLS, to send keys and values in plaintext (docs/reference/security.md#tls-between-nodes)",
       );
     }
     const derived = options.isAuto && secrets ? deriveCredentials(secrets) : null;

@@ -1,4 +1,4 @@
-/** Ends plaintext for a node without `--peer-tls`, once no member needs it (docs/operations/encryption.md). */
+/** Ends plaintext for a node without `--peer-tls`, once no member needs it (docs/reference/security.md). */
 import type { Membership } from "../cluster/members/membership.ts";
 import { hasClusterVersion } from "../cluster/members/new-features.ts";
 import { membersNotLost } from "../core/layout/machine-checks.ts";

@@ -150,7 +150,7 @@ function checkFits(present: Variables | undefined, hasPeers: boolean): void {
   if (hasPeers && present["GYRE_PEER_TLS"] !== "auto") {
     throw new CliError(
       `Cannot use --peers or --join-token: ${OPTIONS_FILE} lacks GYRE_PEER_TLS=auto, which machines with a ` +
-        "join token have. Leave the flag out to keep the options, or switch the cluster first (docs/operations/encryption.md)",
+        "join token have. Leave the flag out to keep the options, or switch the cluster first (docs/reference/security.md#tls-between-nodes)",
     );
   }
 }

@@ -43,9 +43,7 @@ const PAGES = [
   // example-app.edge.test.ts runs their commands, and documented-programs.test.ts the programs of the second.
   .filter((name) => !["docs/guides/recipes.md", "docs/guides/platforms.md"].includes(name))
   // package.test.ts runs its examples, in each test runner.
-  .filter((name) => name !== "docs/guides/testing.md")
-  // Its first token would lock the other pages out of the cluster, so tokens.test.ts runs it on a separate node.
-  .filter((name) => name !== "docs/operations/access-tokens.md");
+  .filter((name) => name !== "docs/guides/testing.md");
 /** Programs that the examples need and that may not be installed. */
 const TOOLS = spawnSync("bash", ["-c", "command -v curl jq openssl"], { encoding: "utf8" })
   .stdout.trim()
@@ -187,7 +185,7 @@ describe.skipIf(TOOLS.length < 3)("the examples of", () => {
     // These need a source to import from, so moving-in.test.ts runs them.
     if (page.startsWith("docs/guides/moving-in/")) continue;
     // The steps for systemd use Linux-only options of install, chown and sed.
-    const needsLinux = /^deploy\/|\/(?:production|systemd|https)\.md$/.test(page);
+    const needsLinux = /^deploy\/|\/(?:production|systemd|security)\.md$/.test(page);
     test.skipIf(needsLinux && process.platform !== "linux")(page, () => {
       for (const file of [faults, calls]) rmSync(file, { force: true });
       const script = here(textIn(page, "sh"));
@@ -240,7 +238,9 @@ await node.close();`;
 }
 
 describe.skipIf(TOOLS.length < 3)("the JavaScript of", () => {
-  const pages = PAGES.filter((page) => textIn(page, "js", "ts") !== "");
+  const pages = PAGES.filter((page) => textIn(page, "js", "ts") !== "")
+    // Its first token would lock the other pages out of the cluster, so tokens.test.ts runs it on a separate node.
+    .filter((page) => page !== "docs/operations/security.md");
   test.each(pages.filter((page) => !MANY_PROGRAMS.includes(page)))("%s", async (page) => {
     const written = `${PREPARED[page] ?? ""}\n${textIn(page, "js", "ts")}`;
     const program = here(written.includes("createNode") ? await nodeHere(written) : written);

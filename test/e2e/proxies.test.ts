@@ -266,7 +266,7 @@ describe("a node without tokens that was not told of its proxy", () => {
   for (const [name, proxy, [path, headers], status] of [
     ["nginx", nginx, asWorker, 401],
     ["Caddy", caddy, asLocal, 401],
-    // Bun.serve hides the HTTP version (docs/operations/access-tokens.md).
+    // Bun.serve hides the HTTP version (docs/reference/security.md).
     ["a bare proxy_pass", bareNginx, ["/v1/kv/default/k", {}], E2E_RUNTIME === "bun" ? 404 : 401],
   ] as const) {
     test.skipIf(proxy.program === undefined)(`responds ${status} through ${name}`, async () => {

@@ -196,8 +196,8 @@ test("no log, metric or refusal shows a token, a secret or a value", async () =>
   }
 });
 
-test("the steps of docs/operations/access-tokens.md work from an empty folder", async () => {
-  const page = readFileSync(join(ROOT, "docs/operations/access-tokens.md"), "utf8");
+test("the steps for tokens in docs/operations/security.md work from an empty folder", async () => {
+  const page = readFileSync(join(ROOT, "docs/operations/security.md"), "utf8");
   const blocks = (language: string): string[] =>
     [...page.matchAll(new RegExp(`^\`\`\`${language}\\n([\\s\\S]*?)^\`\`\`$`, "gm"))].map(
       ([, text = ""]) => text.replaceAll("npx gyre", "gyre"),

@@ -62,10 +62,7 @@ export function makeCertificate(
 
 /** Runs the manual's commands in a new directory, which then has `ca.pem`, `node.pem` and `node.key`. */
 export function makeAsDocumented(directory: string, edit = (commands: string) => commands): void {
-  const page = readFileSync(
-    join(import.meta.dirname, "../../docs/operations/encryption.md"),
-    "utf8",
-  );
+  const page = readFileSync(join(import.meta.dirname, "../../docs/reference/security.md"), "utf8");
   const commands = /```sh\n([^`]*openssl req[^`]*)```/.exec(page)?.[1] ?? "";
   mkdirSync(directory);
   execFileSync("sh", ["-c", edit(commands)], {

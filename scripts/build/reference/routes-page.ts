@@ -86,7 +86,7 @@ export function routesPage(): string {
       "[The HTTP API](api.md) explains what the requests do, and [Cloudflare's protocols](cloudflare.md#the-binding) adds\n" +
       "the requests of workerd's KV binding.",
     "Unless a route says otherwise, it needs `Authorization: Bearer TOKEN` once the cluster requires\n" +
-      "[access tokens](../operations/access-tokens.md).",
+      "[access tokens](../operations/security.md#access-tokens).",
     sections.map((section) => `- ${link(section, section)}`).join("\n"),
     ...groups.flatMap(([tag, routes]) => groupSection(tag, routes)),
     ...sharedParametersSection(),

@@ -197,7 +197,7 @@ function encryption({ members }: Examined): Finding | null {
       ? {
           problem: `Keys and values travel unencrypted to and from ${some(plain.map(nameOf))}`,
           advice:
-            "Restart these nodes one by one with this release, on Node or Bun, and without --peer-tls off (docs/operations/encryption.md):",
+            "Restart these nodes one by one with this release, on Node or Bun, and without --peer-tls off (docs/reference/security.md#when-plaintext-ends):",
           command: needsFiles ? `gyre serve ${flags}--peer-allow-plain ...` : "gyre serve ...",
         }
       : {

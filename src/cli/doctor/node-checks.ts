@@ -357,7 +357,7 @@ function expiry(node: NodeView, { nowMs }: Examined, name: string): Finding | nu
     severity: atMs - nowMs < CERTIFICATE_LEFT_MS.serious ? "serious" : "warning",
     problem: `The peer certificate of ${name}, or its CA, ${atMs < nowMs ? "expired" : "expires"} at ${isoTime(atMs)}`,
     advice:
-      "Replace the files of --peer-cert and --peer-key, which needs no restart. For the CA, see docs/operations/encryption.md. To issue new ones, where ca.key is:",
+      "Replace the files of --peer-cert and --peer-key, which needs no restart. For the CA, see docs/reference/security.md#change-the-ca. To issue new ones, where ca.key is:",
     command: renewal(node),
   };
 }
@@ -402,7 +402,7 @@ function httpsExpiry(node: NodeView, { nowMs }: Examined, name: string): Finding
     severity: atMs - nowMs < CERTIFICATE_LEFT_MS.serious ? "serious" : "warning",
     problem: `The HTTPS certificate of ${name} ${atMs < nowMs ? "expired" : "expires"} at ${isoTime(atMs)}`,
     advice:
-      "Replace the files of --https-cert and --https-key, which needs no restart: see docs/operations/https.md. If certbot issues them, on that machine:",
+      "Replace the files of --https-cert and --https-key, which needs no restart: see docs/operations/security.md#renewal. If certbot issues them, on that machine:",
     command: "certbot renew",
   };
 }

@@ -1,4 +1,4 @@
-/** The types of the methods that manage access tokens (docs/operations/access-tokens.md). */
+/** The types of the methods that manage access tokens (docs/operations/security.md#access-tokens). */
 import type { CallOptions } from "./call-options.ts";
 
 type AdminCallOptions = Omit<CallOptions, "namespace">;

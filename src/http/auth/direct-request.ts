@@ -1,6 +1,6 @@
 /**
  * Tells a request that a program on this machine sent straight to the node from one that was passed on to it. Only the
- * former may go without an access token in a cluster that has none (docs/operations/access-tokens.md).
+ * former may go without an access token in a cluster that has none (docs/reference/security.md).
  */
 import { WireHeaderReader } from "../message/header-reader.ts";
 import type { HttpRequest } from "../message/http-request.ts";

@@ -8,6 +8,7 @@ import { resolveServeConfig } from "../../../src/config/config.ts";
 import { findUnknownVariables } from "../../../src/config/config-names.ts";
 import { SERVE_OPTION_KEYS } from "../../../src/config/config-options.ts";
 import { PROBLEM_CODES } from "../../../src/http/message/problem.ts";
+import { anchorsOf } from "../../support/anchors.ts";
 import { createFakePlatform } from "../../support/cli-platform.ts";
 import { COMMITS, PREVIOUS_RELEASE } from "../../support/harness/versions.ts";
 
@@ -52,6 +53,19 @@ describe("the pages", () => {
     const [table = ""] = rest.split("\n\n");
     expect(methods.length).toBeGreaterThan(20);
     expect(methods.filter((name) => !table.includes(`\`${name}(`))).toEqual([]);
+  });
+
+  test("exist, with their headings, wherever a message, an alert or a comment names one", () => {
+    const deployed = [".yaml", ".service", ".conf"].flatMap((ending) => filesIn("deploy", ending));
+    const all = [SOURCE, ...deployed.map(text)].join("\n");
+    const links = [...new Set(all.match(/\bdocs\/[\w/-]+\.md(?:#[\w-]+)?/g))];
+    const resolves = (link: string): boolean => {
+      const [page = "", heading] = link.split("#");
+      if (!existsSync(join(ROOT, page))) return false;
+      return heading === undefined || anchorsOf(text(page)).includes(heading);
+    };
+    expect(links.length).toBeGreaterThan(50);
+    expect(links.filter((link) => !resolves(link))).toEqual([]);
   });
 
   test("name only metrics that exist", () => {

@@ -75,9 +75,11 @@ const FIGURES: Readonly<Record<string, string>> = {
   "metadata, as JSON": bytes(core.METADATA_BYTES_MAX),
   "content type": bytes(core.CONTENT_TYPE_BYTES_MAX),
   "concurrent values (siblings) of a key": count(core.SIBLINGS_MAX),
-  "[access tokens](../operations/access-tokens.md) that are not revoked": count(core.TOKENS_MAX),
+  "[access tokens](../operations/security.md#access-tokens) that are not revoked": count(
+    core.TOKENS_MAX,
+  ),
   "grants of an access token": count(core.TOKEN_GRANTS_MAX),
-  "[deleted namespaces](../operations/access-tokens.md#when-a-namespace-is-deleted) that the cluster remembers for their grants":
+  "[deleted namespaces](security.md#when-a-namespace-is-deleted) that the cluster remembers for their grants":
     count(core.DELETIONS_MAX),
   "name of an access token": count(core.TOKEN_NAME_CHARACTERS_MAX, "characters"),
   "all siblings of a key together": bytes(core.RECORD_BYTES_MAX),
