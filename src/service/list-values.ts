@@ -53,6 +53,7 @@ export async function listValues<Item>(
       conflict: input.conflict ?? null,
     },
     receive: () => Promise.resolve({ operations, bytes: 0 }),
+    found: new Map(keys.flatMap(({ name, found }) => (found ? [[name, found] as const] : []))),
     valueCost: () => 0,
     render: renderWithin(renderer, leftOut),
   };

@@ -96,6 +96,7 @@ export async function listPage(
       conflict,
       timeoutMs: running.leftMs(parts.requestTimeoutMs),
       session,
+      wantsValues: withValues,
     });
     const closed = closedMeanwhile(parts.membership, entry, permit, false);
     if (closed !== null) throw closed;

@@ -94,8 +94,9 @@ export class SimRows {
     const wanted = afterSequence < 0 ? inRange : inRange.filter(isAbove);
     const found = (range.reverse ? wanted.reverse() : wanted).slice(skip, skip + limit);
     return found.map((key) => {
-      const { body: _, ...head } = this.#rows.get(rowId(range.namespace, key)) as DiskRow;
-      return head;
+      const row = this.#rows.get(rowId(range.namespace, key)) as DiskRow;
+      const { body: _, ...head } = row;
+      return range.withBodies === true ? row : head;
     });
   }
 

@@ -1,16 +1,19 @@
 /** A replication cluster whose rows a test places directly, and whose lists report what they cost. */
-import { keyAfter, utf8Encode } from "../../src/core/base/bytes.ts";
+import { keyAfter, utf8Decode, utf8Encode } from "../../src/core/base/bytes.ts";
 import { partitionOf } from "../../src/core/base/key.ts";
 import { successorOfPrefix } from "../../src/core/base/key-range.ts";
+import { bytesOfValue } from "../../src/core/records/large-value.ts";
 import type { Failure, ListRequest } from "../../src/replication/replica/requests.ts";
 import { dotOf, siblingOf } from "./arbitraries.ts";
 import { type FakeNode, ReplicationCluster } from "./replication-cluster.ts";
 
-const DELETED = { deleted: true, contentType: "", value: new Uint8Array(0), valueBytes: 0 };
+const DELETED = { deleted: true, contentType: "" };
 
 export interface Listed {
   /** The names on each page. */
   readonly pages: readonly (readonly string[])[];
+  /** The values that came with the scans, by name. */
+  readonly carried: ReadonlyMap<string, string>;
   readonly failure: Failure | null;
   readonly scans: number;
   readonly continuations: number;
@@ -38,11 +41,14 @@ export class ListCluster extends ReplicationCluster {
     return this.nodes.filter(({ id }) => reads.includes(id));
   }
 
-  /** A higher `version` supersedes a lower one. */
+  /** A higher `version` supersedes a lower one. The value is the name and the version. */
   place(name: string, isLive = true, nodes = this.ownersOf(name), version = 1): void {
     const key = this.key(name);
     const dot = dotOf(1, 0, version);
-    const record = { context: [dot], siblings: [siblingOf(dot, isLive ? {} : DELETED)] };
+    const value = utf8Encode(isLive ? `${name} ${version}` : "");
+    const valueHash = this.node(0).replication.env.hasher.hash64(value);
+    const content = { value, valueBytes: value.length, valueHash, ...(!isLive && DELETED) };
+    const record = { context: [dot], siblings: [siblingOf(dot, content)] };
     for (const { store } of nodes)
       store.rows.set(key.id, { key, record, minted: null, sequence: 0 });
   }
@@ -74,6 +80,7 @@ export class ListCluster extends ReplicationCluster {
       ...terms,
     };
     const pages: string[][] = [];
+    const carried = new Map<string, string>();
     let failure: Failure | null = null;
     while (pages.length < pagesMax) {
       const page = await this.settle(at.coordinator.list(request));
@@ -82,6 +89,10 @@ export class ListCluster extends ReplicationCluster {
         break;
       }
       pages.push(page.keys.map(({ name }) => name));
+      for (const { name, found } of page.keys) {
+        if (found)
+          carried.set(name, found.chosen.map((one) => utf8Decode(bytesOfValue(one))).join());
+      }
       const { lastKey } = page;
       if (lastKey === null) break;
       request = {
@@ -91,6 +102,7 @@ export class ListCluster extends ReplicationCluster {
     }
     return {
       pages,
+      carried,
       failure,
       scans: counters.listScans - before.listScans,
       continuations: counters.listContinuations - before.listContinuations,

@@ -5,6 +5,7 @@ import type { NamespaceId, NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import type { KeyRange } from "../../core/base/key-range.ts";
 import { LIST_LIMIT_MAX, REQUEST_TIMEOUT_DEFAULT_MS } from "../../core/base/limits.ts";
+import { orNull } from "../../core/base/or-null.ts";
 import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import { EMPTY_RECORD, mergeRecords, newestStamp, recordBytes } from "../../core/records/record.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
@@ -146,7 +147,7 @@ function isChasingWrites(rows: readonly ScanRow[], beganMs: number): boolean {
   return rows.every(({ head }) => head !== null && newestStamp(decodeHead(head)) / 1000 >= beganMs);
 }
 
-function scanPage(
+async function scanPage(
   r: Deps,
   peer: NodeId,
   range: KeyRange,
@@ -154,9 +155,15 @@ function scanPage(
 ): Promise<ScanResponse | null> {
   const asked = { ...range, reverse, limit: LIST_LIMIT_MAX };
   const options = { timeoutMs: REQUEST_TIMEOUT_DEFAULT_MS, queue: "direct" } as const;
-  return underNewestLayout(r, peer, (layoutVersion) =>
+  const page = await underNewestLayout(r, peer, (layoutVersion) =>
     exchange(r, peer, SCAN, { layoutVersion, ...asked }, options),
   );
+  // The peer has verified the checksums of the heads, but not decoded them.
+  const checked = ({ key, head }: ScanRow): ScanRow => ({
+    key,
+    head: head && orNull(() => decodeHead(head)) && head,
+  });
+  return page && { ...page, rows: page.rows.map(checked) };
 }
 
 /** Leaves out the rows that this node does not own, and those that a durable local record covers. */

@@ -60,9 +60,9 @@ export const RESPONSE_MUTATIONS: readonly Mutation[] = [
   {
     name: "regional reads: a list at `one` shows deleted and expired keys",
     file: "src/replication/list/list-page.ts",
-    find: "pushListed(keys, key.text, chosen);",
+    find: "pushListed(keys, key.text, chosen, found);",
     replace:
-      'pushListed(keys, key.text, this.#request.level === "one" ? merged.siblings : chosen);',
+      'pushListed(keys, key.text, this.#request.level === "one" ? merged.siblings : chosen, found);',
     seed: 12,
   },
   {

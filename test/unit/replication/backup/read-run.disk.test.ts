@@ -162,9 +162,9 @@ test.each([1, 2])("a row that is hidden when %d pages are read again is missed",
   const { cursor } = await node.page(KEY_ORDER_START);
   const second = await node.page(cursor);
   if (pages === 2) await node.page(second.cursor);
-  const { scanMasked } = node.disk;
-  node.disk.scanMasked = (range) =>
-    scanMasked({ ...range, limit: range.limit + 1 })
+  const { scan } = node.disk;
+  node.disk.scan = (range) =>
+    scan({ ...range, limit: range.limit + 1 })
       .filter(({ key }) => utf8Decode(key) !== name(70))
       .slice(0, range.limit);
   expect(await backUp(cursor, node)).toBe("starts over");

@@ -14,7 +14,7 @@ const worlds = fc.record({
       name: fc.tuple(fc.nat(3), fc.nat(20)).map(([group, item]) => `${group}:${item}`),
       state: fc.constantFrom("live", "live", "deleted", "only orphaned"),
       // What one of the three owners holds instead of the newest version.
-      lagging: fc.constantFrom("the same", "nothing", "the opposite"),
+      lagging: fc.constantFrom("the same", "nothing", "the opposite", "an older one"),
       laggard: fc.nat(2),
       orphans: fc.uniqueArray(fc.nat(8), { maxLength: 3 }),
     }),
@@ -22,6 +22,7 @@ const worlds = fc.record({
   ),
   prefix: fc.constantFrom("", "", "1", "1:", "2:1"),
   reverse: fc.boolean(),
+  wantsValues: fc.boolean(),
   limit: fc.constantFrom(1, 2, 5, 17, 1000),
   // One other node stops after it has responded to that many scans.
   victim: fc.nat(7),
@@ -47,6 +48,7 @@ function clusterOf({ regions, hasPartitionKeys, phase, keys }: World): ListClust
     if (state === "only orphaned") continue;
     const current = owners.filter((_, i) => i !== laggard || lagging === "the same");
     if (lagging === "the opposite") cluster.place(name, !isLive, owners, 1);
+    if (lagging === "an older one") cluster.place(name, true, owners, 1);
     cluster.place(name, isLive, current, 2);
   }
   return cluster;
@@ -54,16 +56,17 @@ function clusterOf({ regions, hasPartitionKeys, phase, keys }: World): ListClust
 
 test("with quotas forced to 1, lists equal a plain model", async () => {
   let continuations = 0;
+  let carried = 0;
   await fc.assert(
     fc.property(worlds, async (world) => {
-      const { keys, prefix, reverse, limit, fate } = world;
+      const { keys, prefix, reverse, limit, fate, wantsValues } = world;
       const cluster = clusterOf(world);
       cluster.forceQuota(1);
       const victim = cluster.node(1 + (world.victim % (cluster.nodes.length - 1)));
       let scans = 0;
       cluster.drop = (_from, to) =>
         to === victim.id && scans++ >= world.victimScans ? fate : "deliver";
-      const listed = await cluster.list({ prefix, reverse, limit });
+      const listed = await cluster.list({ prefix, reverse, limit, wantsValues });
       const live = keys.filter(({ name, state }) => state === "live" && name.startsWith(prefix));
       const names = live.map(({ name }) => name).sort();
       if (reverse) names.reverse();
@@ -73,11 +76,14 @@ test("with quotas forced to 1, lists equal a plain model", async () => {
       );
       expect(listed.failure).toBeNull();
       expect(listed.pages).toEqual(pages);
+      for (const [name, value] of listed.carried) expect(value).toBe(`${name} 2`);
+      carried += listed.carried.size;
       continuations += listed.continuations;
     }),
     { numRuns: 150 },
   );
   expect(continuations).toBeGreaterThan(150);
+  expect(carried).toBeGreaterThan(50);
 });
 
 test.each([
