@@ -27,7 +27,7 @@ const SOLE_VOTER_ADVICE =
 const REUNION_ADVICE =
   "the whole cluster was restored, and one of these nodes may have the newest layout: start them all with --join. " +
   "Until then this node does not vote on namespace changes or joins. If one has no backup, give it up with " +
-  "`gyre cluster force NODE` (docs/operations/backup.md)";
+  "`gyre cluster force NODE` (docs/operations/troubleshooting.md#a-member-without-a-backup)";
 
 const JOIN_ADVICE =
   "this node has not joined a cluster yet and serves nothing: start the other nodes, and check their logs, the " +

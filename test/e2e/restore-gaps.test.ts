@@ -1,4 +1,4 @@
-/** The steps of docs/operations/backup.md for a member without a backup, which held the only copy of its shards. */
+/** The steps of the runbook for a member without a backup, which held the only copy of its shards. */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { execFile } from "node:child_process";
 import { readFileSync, renameSync } from "node:fs";

@@ -85,7 +85,7 @@ export const EXCUSES = {
     accepts: "a list that misses a write which some owner may lack",
   },
   "sloppy write in a backup": {
-    section: "docs/operations/cluster-backup.md#when-nodes-are-down",
+    section: "docs/reference/backups.md#when-nodes-are-down",
     accepts: "a backup without a sloppy write that is on fewer nodes than a quorum",
   },
   "lost commit of one key": {

@@ -159,7 +159,7 @@ const BACKUP_ADVICE = {
   sound: [],
   damaged: [
     "This backup cannot be restored. Use another copy of it, or take a new one.",
-    'If only manifest.json is damaged, it can be mended: see docs/operations/backup.md, "Damage".',
+    "If only manifest.json is damaged, it can be mended: see docs/reference/backups.md#damaged-backups.",
   ],
   unknown: ["No damage was found. Remove the cause, and verify again."],
 } as const;

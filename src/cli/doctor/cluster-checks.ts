@@ -168,7 +168,7 @@ function backup({ cluster, nowMs, backupAgeMaxMs, commandLine }: Examined): Find
     // No --keep: only the operator knows how long the repository's restore points are needed.
     ...(atMs === null
       ? {
-          advice: "Schedule one, as in docs/operations/cluster-backup.md:",
+          advice: "Schedule one, as in docs/operations/backups.md:",
           command: commandLine(
             "backup --cluster s3://BUCKET/PREFIX --every 15m --encrypt-to PUBLIC_KEY",
           ),

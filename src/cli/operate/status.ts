@@ -288,7 +288,7 @@ function policyNote(namespace: NamespaceView): string {
   return namespace.policy === "default" ? "" : ` (policy ${policyText(namespace)})`;
 }
 
-/** The gaps of a restored cluster (docs/operations/backup.md). Empty in normal operation. */
+/** The gaps of a restored cluster (docs/operations/troubleshooting.md#gaps). Empty in normal operation. */
 export function restoreLines({ state, waitsFor, gaps, namespaces }: RestoreView): string[] {
   const lines: string[] = [];
   if (state === "checking") {

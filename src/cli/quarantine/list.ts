@@ -1,4 +1,4 @@
-/** `gyre quarantine list`. The operator's guide is docs/operations/backup.md#quarantine. */
+/** `gyre quarantine list`. The operator's guide is docs/operations/troubleshooting.md#quarantine. */
 
 import { base64Decode } from "../../core/base/bytes.ts";
 import { counted } from "../../core/base/counted.ts";

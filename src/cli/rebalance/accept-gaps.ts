@@ -1,4 +1,4 @@
-/** `gyre cluster accept-gaps`. The operator's guide is docs/operations/backup.md#gaps. */
+/** `gyre cluster accept-gaps`. The operator's guide is docs/operations/troubleshooting.md#gaps. */
 
 import { errorOf } from "../../client/transport/failures.ts";
 import { shardListText } from "../../core/layout/shard-list.ts";

@@ -25,7 +25,7 @@ const IDLE_MS = 5_000;
 const COMPLAINT_MS = 60_000;
 const GAPS_ADVICE =
   "no restored backup holds these shards, so reads of their keys fail. Restore the cluster from other backups, or " +
-  "continue without that data: gyre cluster accept-gaps (docs/operations/backup.md)";
+  "continue without that data: gyre cluster accept-gaps (docs/operations/troubleshooting.md#gaps)";
 
 /** The state of a whole-cluster restore, for operators. */
 export interface RestoreView {
