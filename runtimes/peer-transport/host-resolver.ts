@@ -24,7 +24,7 @@ const SLOW_MS = 2_000;
 const LOG_AGAIN_MS = 60_000;
 const ADVICE =
   "check this machine's name servers (/etc/resolv.conf), and that the peer's name exists. In Kubernetes and Compose, " +
-  "the name of a stopped node does not (docs/operations/troubleshooting.md)";
+  "the name of a stopped node does not (docs/reference/log-events.md)";
 
 export interface Resolution {
   /** Those of the latest successful lookup, in the resolver's order. Empty only with a `failure`. */

@@ -23,7 +23,7 @@ const READ_ONE_IN = 5;
 
 const ADVICE =
   "this node is not ready until its disk works again: check dmesg, and that the volume is still attached " +
-  "(docs/operations/disks.md)";
+  "(docs/operations/troubleshooting.md#a-dead-volume)";
 
 export interface VolumeMonitorParts {
   readonly logger: Logger;

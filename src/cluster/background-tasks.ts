@@ -18,12 +18,14 @@ const RECOVERY_ADVICE =
   "the newest layout. Start the other nodes, or give --join with one of their addresses. If half of the voters or " +
   "more have lost their disks, no majority can confirm: back up the working nodes, stop all nodes and restore each " +
   "with `gyre restore --whole-cluster`, or continue from one node's data with `gyre cluster force` " +
-  "(docs/operations/disks.md). If this was the only node, no other has its data: restore a backup and start " +
+  "(docs/operations/troubleshooting.md#half-of-the-voters-or-more). " +
+  "If this was the only node, no other has its data: restore a backup and start " +
   "without --join, or start with an empty directory";
 const SOLE_VOTER_ADVICE =
   "this node was the only voter and has lost its database. The responding nodes may not have its newest layout, " +
   "so it could miss data stored since: start every node that ever asked to join. If all are up and none has a " +
-  "newer layout, run `gyre cluster force` at another node to continue from its data (docs/operations/disks.md)";
+  "newer layout, run `gyre cluster force` at another node to continue from its data " +
+  "(docs/operations/troubleshooting.md#half-of-the-voters-or-more)";
 const REUNION_ADVICE =
   "the whole cluster was restored, and one of these nodes may have the newest layout: start them all with --join. " +
   "Until then this node does not vote on namespace changes or joins. If one has no backup, give it up with " +

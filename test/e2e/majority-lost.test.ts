@@ -1,4 +1,4 @@
-/** Two disks of three are lost at once: the steps of docs/operations/disks.md, "Half of the voters, or more". */
+/** Two disks of three are lost at once: the runbook's steps in "Half of the voters, or more". */
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { execFile } from "node:child_process";
 import { renameSync } from "node:fs";

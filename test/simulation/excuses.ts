@@ -39,7 +39,7 @@ export const EXCUSES = {
     accepts: "the same as without an issue time",
   },
   "clock jumps forward": {
-    section: "docs/operations/troubleshooting.md#a-wrong-clock",
+    section: "docs/reference/faults.md#with-a-wrong-clock",
     accepts: "such a 503 from that node, in the chaos tests",
   },
   "receipt dropped": {

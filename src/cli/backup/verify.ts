@@ -246,5 +246,5 @@ function repairAdvice({ identity }: DirectoryReport, isRequested: boolean): stri
     identity?.onlyCopy === true
       ? "Some rows of this node have no other owner, and no repair brings those back: if keys are listed, put them again. A restore would lose all writes since its backup."
       : "Damage that remains needs your action.";
-  return [next, `${limit} See docs/operations/disks.md, "A damaged disk".`];
+  return [next, `${limit} See docs/operations/troubleshooting.md#a-damaged-disk.`];
 }

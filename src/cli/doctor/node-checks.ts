@@ -223,7 +223,7 @@ function diskFault(node: NodeView, _: Examined, name: string): Finding | null {
     severity: "serious",
     problem: `${name === nameOf(node) ? "Member" : "The"} ${name} is not ready, because its disk fails: ${node.disk.fault}`,
     advice:
-      "Stop no other node. Check that its volume is still attached. If the disk is lost, see docs/operations/disks.md. On that machine:",
+      "Stop no other node. Check that its volume is still attached. If the disk is lost, see docs/operations/troubleshooting.md#a-lost-disk. On that machine:",
     command: "dmesg --level err,warn && findmnt -T DATA_DIR",
   };
 }

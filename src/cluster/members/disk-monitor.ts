@@ -6,7 +6,7 @@ import type { DiskReport, MemberReport } from "./member-report.ts";
 
 const ADVICE =
   "writes that need this node wait for its disk: check the disk's health, its I/O quota, and other programs that " +
-  "use it (docs/operations/disks.md)";
+  "use it (docs/operations/troubleshooting.md#a-slow-disk)";
 
 /**
  * `fsyncMs` is null for an idle node. `peersMs` has the figures of the peers that report one. A warning ends only below

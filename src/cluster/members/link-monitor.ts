@@ -25,13 +25,13 @@ import type { ProbeBudget } from "./probe-budget.ts";
 
 const ADVICE =
   "that member is up, but this node cannot reach it: check firewalls, routes, MTU and DNS between the two, and stop no " +
-  "other node until then (docs/operations/troubleshooting.md)";
+  "other node until then (docs/operations/troubleshooting.md#a-cut-link)";
 
 const DROPS_LARGE = {
   reason: `small probes arrive, but those of ${LARGE_PROBE_BYTES} bytes do not`,
   advice:
     "the link drops large packets, so writes and repair fail on it: check the MTU of both machines and of any tunnel " +
-    "between them, and stop no other node until then (docs/operations/troubleshooting.md)",
+    "between them, and stop no other node until then (docs/operations/troubleshooting.md#a-cut-link)",
 };
 
 const REQUEST = { timeoutMs: REACH_PROBE_MS, queue: "direct" } as const;

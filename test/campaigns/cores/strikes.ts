@@ -58,7 +58,7 @@ async function pauseMember(machines: Machines, machine: number): Promise<void> {
   process.kill(pid, "SIGCONT");
 }
 
-/** The operator puts back only what identifies the machine and its members (docs/operations/disks.md). */
+/** The operator puts back only what identifies the machine and its members ("A lost disk" in the runbook). */
 async function loseDisk(machines: Machines, machine: number): Promise<void> {
   await cutPower(machines, machine);
   const root = machines.cluster.dataOf(machine);

@@ -1,6 +1,6 @@
 /**
  * A node with a full disk keeps serving gets and lists and forwards puts, even if the cluster's settings change
- * (docs/operations/disks.md, "A full disk").
+ * (docs/reference/faults.md#on-a-full-disk).
  */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { systemClock } from "../../../runtimes/system/system-clock.ts";

@@ -75,7 +75,7 @@ describe("the pages", () => {
   });
 
   test("explain only log events that exist", () => {
-    const [, words = ""] = text("docs/operations/troubleshooting.md").split("## Log events");
+    const words = text("docs/reference/log-events.md");
     const alerts = text("docs/operations/alerts.md").match(/\blog `[^|]+/g) ?? [];
     const rows = words.match(/^\| `[^|]+/gm) ?? [];
     const names = [...alerts, ...rows].flatMap((row) => row.match(/`[a-z]+(?:-[a-z]+)+`/g) ?? []);
