@@ -61,6 +61,16 @@ test("a transaction whose keys could not be finished in time sends no commit", a
   expect([await numberAt("a"), await numberAt("b")]).toEqual([0, 0]);
 });
 
+test("a transaction that only checks its other keys needs no time for their finish", async () => {
+  const { c, send, numberAt } = await start(REGIONS, 80, 300);
+  const ops = [
+    { op: "add", key: "a", by: 1 },
+    { op: "check", key: "b", ifNoneMatch: "*" },
+  ];
+  expect(await c.settle(send(0, "POST", "transaction/app", { ops }))).toBe("ok");
+  expect(await numberAt("a")).toBe(1);
+});
+
 test("slow transactions on keys of their own lose no round", async () => {
   const { c, addTo } = await start(REGIONS, 900);
   const calls = Array.from({ length: 10 }, (_, i) =>

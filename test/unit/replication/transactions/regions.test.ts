@@ -8,7 +8,7 @@ const KEYS = 10;
 /** Longer than a request's timeout, and than the time for which a key counts as contended. */
 const LOAD_MS = 8_000;
 
-test("whole nodes in three regions take three round trips, and ten contended keys time out nobody", async () => {
+test("whole nodes in three regions take two or three round trips, and ten contended keys time out nobody", async () => {
   const c = await DistantCluster.start(["eu", "us", "ap"], ROUND_TRIP_MS);
   const send = async (method: string, path: string, body?: object, at = 0) => {
     const startMs = c.clock.monotonicMs();
@@ -30,6 +30,17 @@ test("whole nodes in three regions take three round trips, and ten contended key
     results.push(await c.settle(request()));
   }
   expect(results).toEqual([3, 3, 3, 1, 1, 1].map((trips) => ({ status: 200, trips })));
+
+  const checked = (key: string) => {
+    const ops = [
+      { op: "add", key, by: 1 },
+      { op: "check", key: "absent", ifNoneMatch: "*" },
+    ];
+    return c.settle(send("POST", "transaction/app", { ops }));
+  };
+  expect(await checked("c")).toEqual({ status: 200, trips: 2 });
+  // This one waits for the finish of the first.
+  expect(await checked("d")).toEqual({ status: 200, trips: 3 });
 
   const random = seededRandom(7);
   const endMs = c.clock.monotonicMs() + LOAD_MS;
