@@ -1,4 +1,4 @@
-/** The entry point of gyre/better-auth: secondary storage for sessions, one-time tokens and rate limits. */
+/** The entry point of gyre-client/better-auth: secondary storage for sessions, one-time tokens and rate limits. */
 import { checkString } from "../client/contract/checks.ts";
 import { worldOf } from "../client/coordination/algorithm.ts";
 import { type Read, Reads } from "./better-auth/reads.ts";
@@ -43,7 +43,7 @@ interface TextEntry {
 /** Needs an atomic namespace. The default prefix is `auth:`. @throws TypeError for wrong options. */
 export function createSecondaryStorage(options: SecondaryStorageOptions): SecondaryStorage {
   const keys = new AtomicKeyspace(options, {
-    entryPoint: "gyre/better-auth",
+    entryPoint: "gyre-client/better-auth",
     defaultPrefix: "auth:",
     contents: "better-auth's data",
   });

@@ -1,4 +1,4 @@
-/** The entry point of gyre/cloudflare: a Workers KV binding for any runtime, on top of the client. */
+/** The entry point of gyre-client/cloudflare: a Workers KV binding for any runtime, on top of the client. */
 
 import type { GyreError } from "../client/contract/errors.ts";
 import type { ByteStream, Bytes } from "../client/contract/wire.ts";
@@ -23,7 +23,7 @@ const NATIVE_STATUSES: ReadonlySet<unknown> = new Set([404, 409, 422]);
  * @throws TypeError for wrong options.
  */
 export function createKVNamespace(options: KVNamespaceOptions): GyreKVNamespace {
-  const connection = connect(options, "gyre/cloudflare");
+  const connection = connect(options, "gyre-client/cloudflare");
   const { client, namespace } = connection;
   return {
     async get(key: unknown, as?: unknown) {

@@ -1,4 +1,4 @@
-/** The entry point of gyre/express-session. */
+/** The entry point of gyre-client/express-session. */
 
 import { checkType, wrongType } from "../client/contract/checks.ts";
 import type { SessionData } from "./express-session/edits.ts";
@@ -52,7 +52,7 @@ export interface BaseStore {
   emit(event: string, error: unknown): unknown;
 }
 
-const ENTRY_POINT = "gyre/express-session";
+const ENTRY_POINT = "gyre-client/express-session";
 const OPTIONS: OwnOptions<SessionStoreOptions> = {
   ttl: true,
   disableTouch: true,

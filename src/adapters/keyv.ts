@@ -1,6 +1,6 @@
 /**
- * The entry point of gyre/keyv. Keyv 5 passes a TTL where Keyv 6 passes a time, and no number tells which it is, so
- * each version has its own store.
+ * The entry point of gyre-client/keyv. Keyv 5 passes a TTL where Keyv 6 passes a time, and no number tells which it is,
+ * so each version has its own store.
  */
 import { wrongType } from "../client/contract/checks.ts";
 import { type Entry, Keyspace, type KeyspaceOptions } from "./keyspace/keyspace.ts";
@@ -26,7 +26,7 @@ abstract class Store {
   readonly #named = new Set<number>();
 
   constructor(options: KeyvStoreOptions) {
-    this.keys = new Keyspace(options, { entryPoint: "gyre/keyv", defaultPrefix: "keyv:" });
+    this.keys = new Keyspace(options, { entryPoint: "gyre-client/keyv", defaultPrefix: "keyv:" });
   }
 
   /** Keyv's namespace, which Keyv sets. It becomes part of each key, and is unrelated to Gyre's namespace. */

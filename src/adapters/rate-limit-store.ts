@@ -1,4 +1,4 @@
-/** The entry point of gyre/rate-limit-store: exact fixed windows for express-rate-limit and hono-rate-limiter. */
+/** The entry point of gyre-client/rate-limit-store: fixed windows for express-rate-limit and hono-rate-limiter. */
 
 import { isObject, wrongType } from "../client/contract/checks.ts";
 import type { AddResult, GyreClient } from "../client/contract/types.ts";
@@ -52,7 +52,7 @@ const defaultsInUse = new WeakMap<object, Set<string>>();
  */
 export function createRateLimitStore(options: RateLimitStoreOptions): RateLimitStore {
   const keys = new AtomicKeyspace(options, {
-    entryPoint: "gyre/rate-limit-store",
+    entryPoint: "gyre-client/rate-limit-store",
     defaultPrefix: DEFAULT_PREFIX,
     contents: "rate limits",
   });

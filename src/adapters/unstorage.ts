@@ -1,4 +1,4 @@
-/** The entry point of gyre/unstorage: a driver for unstorage, and with it for Nitro, Nuxt and Astro. */
+/** The entry point of gyre-client/unstorage: a driver for unstorage, and with it for Nitro, Nuxt and Astro. */
 import { checkFunction } from "../client/contract/checks.ts";
 import type { GyreClient, PutValue } from "../client/contract/types.ts";
 import { type Bytes, fromBase64, fromUtf8, ownBytes, toBytes } from "../client/contract/wire.ts";
@@ -61,7 +61,7 @@ export interface Driver {
   dispose(): void;
 }
 
-const ENTRY_POINT = "gyre/unstorage";
+const ENTRY_POINT = "gyre-client/unstorage";
 /** Nitro passes the driver's name along with its options, and `base` is refused. */
 const OPTIONS: OwnOptions<DriverOptions & { driver: string; base: string }> = {
   ttl: true,

@@ -264,7 +264,7 @@ function atomicRefusal(failure: AtomicRefusal, issuedMs: number | null): Refusal
       );
     case "too-many-lanes":
       return overloaded(
-        "The key holds too many idempotency keys. Nothing was done. Retry later, or avoid the limit: use one idempotency key for each worker with a rising sequence (Gyre-Sequence), or send an issue time (Gyre-Issued, issuedMs in gyre/client)",
+        "The key holds too many idempotency keys. Nothing was done. Retry later, or avoid the limit: use one idempotency key for each worker with a rising sequence (Gyre-Sequence), or send an issue time (Gyre-Issued, issuedMs in gyre-client)",
       );
   }
 }

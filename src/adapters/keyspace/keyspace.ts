@@ -28,7 +28,7 @@ import { type Stored, Values, type Write } from "./values.ts";
 export const TEXT_TYPE = "text/plain; charset=utf-8";
 
 export interface Adapter {
-  /** Such as "gyre/keyv", for error messages. */
+  /** Such as "gyre-client/keyv", for error messages. */
   readonly entryPoint: string;
   readonly defaultPrefix: string;
   /** The options that the adapter reads itself. */

@@ -1,4 +1,4 @@
-/** The entry point of gyre/client/coalesce. It is separate, so that programs without it do not ship it. */
+/** The entry point of gyre-client/coalesce. It is separate, so that programs without it do not ship it. */
 
 import type { Coalescer } from "../contract/types.ts";
 import { type CoalescingOptions, CoalescingRequester } from "./requester.ts";

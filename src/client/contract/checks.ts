@@ -14,8 +14,9 @@ export function tagOf(value: unknown): string {
 }
 
 export function wrongType(name: string, value: unknown, want: string): TypeError {
-  // The value itself is not shown: it may be a secret.
-  return cannotUse(`a value of type ${tagOf(value)} as ${name}: want ${want}`);
+  // Other values are not shown: they may be secrets.
+  const given = value === undefined || value === null ? value : `a value of type ${tagOf(value)}`;
+  return cannotUse(`${given} as ${name}: want ${want}`);
 }
 
 export function checkFunction(name: string, value: unknown): void {

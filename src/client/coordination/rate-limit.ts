@@ -1,4 +1,4 @@
-/** The entry point of gyre/client/rate-limit: exact limits on atomic keys, and local ones on counters. */
+/** The entry point of gyre-client/rate-limit: exact limits on atomic keys, and local ones on counters. */
 
 import { type Decision, WINDOW_MS_MAX } from "../../core/atomic/window-log.ts";
 import { cannotUse, checkCall, checkType, wrongType } from "../contract/checks.ts";

@@ -1,4 +1,4 @@
-/** The entry point of gyre/client/routing. It is separate, so that programs without it do not ship it. */
+/** The entry point of gyre-client/routing. It is separate, so that programs without it do not ship it. */
 
 import type { RequesterOptions } from "../calls/requester.ts";
 import type { Routing } from "../contract/types.ts";

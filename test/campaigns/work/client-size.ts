@@ -47,7 +47,7 @@ const additions = Object.entries(CLIENT_ADDITIONS).map(
 );
 const minified = kibibytes(Buffer.byteLength(bundle));
 const added = additions.map(([name, bytes]) => `${name} ${kibibytes(bytes)}`);
-console.log(`gyre/client: ${kibibytes(client)} gzipped, ${minified} minified`);
+console.log(`gyre-client: ${kibibytes(client)} gzipped, ${minified} minified`);
 console.log(`added to it, gzipped: ${added.join(", ")}`);
 
 if (flags["check-guide"]) {

@@ -30,6 +30,7 @@ claim("each adapter refuses an option that it would ignore, by name", async (clu
       create(Object.assign(Object.create(given), { client }));
     expect(refusalOf({ unset: undefined })).not.toThrow();
     expect(refusalOf({ nameSpace: "web" })).toThrow("no option nameSpace. Did you mean namespace?");
+    expect(refusalOf({ nameSpace: "web" })).toThrow(/^gyre-client\/[a-z-]+ has no option/);
     for (const name of ["token", "connections"])
       expect(refusalOf({ [name]: "all" })).toThrow(`Cannot use ${name} together with client`);
   }

@@ -110,7 +110,7 @@ describe("one batch", () => {
 });
 
 test("the option refuses true, and names the import", () => {
-  expect(() => clientWith({ coalesce: true as never })).toThrow("gyre/client/coalesce");
+  expect(() => clientWith({ coalesce: true as never })).toThrow("gyre-client/coalesce");
 });
 
 test("a get in a batch keeps every digit of its metadata", async () => {

@@ -22,6 +22,14 @@ async function refusalOf(call: Promise<unknown>): Promise<string> {
   return (error as TypeError).message;
 }
 
+test("a missing argument is called undefined or null, and no other value is shown", async () => {
+  const refusalFor = (options: unknown) =>
+    refusalOf(scene.client.getOrSet("k", () => 1, options as never));
+  expect(await refusalFor(undefined)).toContain("Cannot use undefined as options");
+  expect(await refusalFor(null)).toContain("Cannot use null as options");
+  expect(await refusalFor("secret")).not.toContain("secret");
+});
+
 describe("an unknown option", () => {
   test("is refused by each call, before anything is sent", async () => {
     const { client } = scene;

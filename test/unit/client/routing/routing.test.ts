@@ -108,7 +108,7 @@ describe("learning", () => {
   });
 
   test("the option must be the export", () => {
-    expect(() => machines.client({ routing: true as never })).toThrow("gyre/client/routing");
+    expect(() => machines.client({ routing: true as never })).toThrow("gyre-client/routing");
   });
 });
 
