@@ -23,7 +23,13 @@ export interface CacheMethods {
   /** Returns the schema's output. A cached value that fails it counts as missing, and a loaded one is an error. */
   getOrSet<Input, Output>(
     key: string,
-    load: () => Input | PromiseLike<Input>,
+    load: () => NoInfer<Input> | PromiseLike<NoInfer<Input>>,
     options: GetOrSetOptions & { readonly schema: Schema<Input, Output> },
   ): Promise<Output>;
+  /** The same for a load that may find nothing. */
+  getOrSet<Input, Output>(
+    key: string,
+    load: () => NoInfer<Input> | undefined | PromiseLike<NoInfer<Input> | undefined>,
+    options: GetOrSetOptions & { readonly schema: Schema<Input, Output> },
+  ): Promise<Output | undefined>;
 }

@@ -31,6 +31,7 @@ type Only<Facts> = {
 type CodeWithoutFacts =
   | "bad_request"
   | "disk_full"
+  | "expectation_failed"
   | "forbidden"
   | "headers_too_large"
   | "idempotency_mismatch"
@@ -72,6 +73,7 @@ type CodeWithoutFacts =
   | "unauthorized"
   | "unavailable"
   | "unsupported_media_type"
+  | "unsupported_transfer_encoding"
   | "uri_too_long";
 
 export type KnownFacts =

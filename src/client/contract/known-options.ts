@@ -43,6 +43,8 @@ const SYNONYMS: readonly (readonly [foreign: RegExp, name: string, advice?: stri
  */
 export function refuseUnknown(user: string, options: unknown, known: Known): void {
   if (options === undefined || options === null) return;
+  if (known["schema"] && "~standard" in Object(options))
+    throw new TypeError(`Cannot use a schema as the options of ${user}: pass { schema }`);
   // A promise, a Map, a Date or a signal has no options that could be read.
   if (tagOf(options) !== "Object" && tagOf(options) !== "Module")
     throw wrongType(`the options of ${user}`, options, `an object. ${adviceFor("", known)}`);

@@ -1,5 +1,5 @@
 /** Validates JSON values with the caller's schema, through the interface of https://standardschema.dev. */
-import { wrongType } from "./checks.ts";
+import { cannotUse, wrongType } from "./checks.ts";
 import { brand } from "./copies.ts";
 
 /** A schema of zod, valibot, ArkType or another library. It accepts an `Input`, and makes an `Output` of it. */
@@ -19,10 +19,12 @@ export interface SchemaIssue {
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
 }
 
-export interface SchemaOption<Input, Output> {
+export interface SchemaOption<Input = unknown, Output = unknown> {
   /** Checks the JSON that is read or written. A value that fails is a GyreSchemaError. */
   readonly schema?: Schema<Input, Output> | undefined;
 }
+
+type Subject = "stored value" | "new value";
 
 const PLACES_SHOWN_MAX = 5;
 
@@ -56,11 +58,28 @@ export function checkSchema(schema: Schema<unknown, unknown> | undefined): void 
 /** Returns the schema's output. REQUIRES: `value` is as JSON.parse returns it. @throws GyreSchemaError */
 export async function validate<Output>(
   schema: Schema<unknown, Output>,
-  what: "stored value" | "new value",
+  what: Subject,
   key: string,
   value: unknown,
 ): Promise<Output> {
-  const result = await schema["~standard"].validate(value);
+  return outputOf(await schema["~standard"].validate(value), what, key);
+}
+
+/** Like `validate`, for a method that returns no promise. @throws TypeError if the schema is asynchronous. */
+export function validateNow<Output>(
+  schema: Schema<unknown, Output>,
+  what: Subject,
+  key: string,
+  value: unknown,
+): Output {
+  const result = schema["~standard"].validate(value);
+  if (!("then" in result)) return outputOf(result, what, key);
+  // Nobody waits for it, and an unhandled rejection would end the process.
+  result.catch(() => undefined);
+  throw cannotUse("an asynchronous schema in a method that returns no promise");
+}
+
+function outputOf<Output>(result: Validated<Output>, what: Subject, key: string): Output {
   if (result.issues) throw new GyreSchemaError(what, key, result.issues);
   return result.value;
 }

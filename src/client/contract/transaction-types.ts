@@ -1,6 +1,8 @@
 /** The public types of transactions over several keys. */
+
 import type { CallOptions } from "./call-options.ts";
 import type { PreconditionReason } from "./error-facts.ts";
+import type { SchemaOption } from "./schema.ts";
 import type { GyreValue, PutValue } from "./value.ts";
 
 /** These need an atomic namespace, and otherwise reject with `transactions_disabled`. */
@@ -40,8 +42,12 @@ export interface TransactionOperations {
   /** Commits only if the key has this ETag. Null means that it must be missing, and "*" that it must exist. */
   check(key: string, etag: string | null): this;
   put(key: string, value: PutValue, options?: TransactionPutOptions): this;
-  /** Stores the value as JSON. The content type defaults to application/json. */
-  putJson(key: string, value: unknown, options?: TransactionPutOptions): this;
+  /** Stores the value as JSON. The content type defaults to application/json. A `schema` must be synchronous. */
+  putJson<T = unknown>(
+    key: string,
+    value: NoInfer<T>,
+    options?: TransactionPutOptions & SchemaOption<T>,
+  ): this;
   delete(key: string): this;
   /** Adds a whole number (default: 1). A missing key counts as 0. The sum is not returned. */
   add(key: string, by?: number, options?: TransactionAddOptions): this;
@@ -50,9 +56,8 @@ export interface TransactionOperations {
 export interface Transaction extends TransactionOperations {
   /**
    * Applies all writes or none, and needs at least one. The client's own retries take effect once, but a second call
-   * is a second transaction, unless it has the same `idempotencyKey`. After an error with `indeterminate` or
-   * `maybeSent`, the transaction may have been committed, or still may be. Adding an operation after this call throws
-   * TypeError.
+   * is a second transaction, unless it has the same `idempotencyKey`. If `isOutcomeUnknown` holds for its error, the
+   * transaction may have been committed, or still may be. Adding an operation after this call throws TypeError.
    */
   commit(options?: CommitOptions): Promise<TransactionResult>;
 }

@@ -4,7 +4,7 @@ import type { CacheMethods } from "./cache-types.ts";
 import type { CallOptions } from "./call-options.ts";
 import type { NamespaceKind } from "./errors.ts";
 import type { ClientWorld, HttpRequest, HttpResponse } from "./http.ts";
-import type { SchemaOption } from "./schema.ts";
+import type { Schema, SchemaOption } from "./schema.ts";
 import type { TokenMethods } from "./token-types.ts";
 import type { TransactionMethods } from "./transaction-types.ts";
 import type { GyreValue, PutValue, Readable } from "./value.ts";
@@ -125,7 +125,7 @@ export interface GyreClient extends CacheMethods, TokenMethods, TransactionMetho
    */
   putJson<T = unknown>(
     key: string,
-    value: NotInferred<T>,
+    value: NoInfer<T>,
     options?: PutOptions & SchemaOption<T, unknown>,
   ): Promise<WriteResult>;
   delete(key: string, options?: WriteOptions): Promise<WriteResult>;
@@ -184,13 +184,19 @@ export interface GyreClient extends CacheMethods, TokenMethods, TransactionMetho
     options?: UpdateOptions,
   ): Promise<UpdateResult<PutValue> | undefined>;
   /**
-   * Like update, for JSON. The write replaces all siblings. A `schema` checks the old and the new value, but `change`
-   * gets the old one as it is stored: the schema's output may lack fields, or be transformed.
+   * A `schema` checks the old and the new value, but `change` gets the old one as it is stored: the schema's output may
+   * lack fields, or be transformed.
    */
+  updateJson<T>(
+    key: string,
+    change: NoInfer<(value: T | undefined) => Changed<T>>,
+    options: UpdateOptions & { readonly schema: Schema<T, unknown> },
+  ): Promise<UpdateResult<T> | undefined>;
+  /** Like update, for JSON. The write replaces all siblings. */
   updateJson<T = unknown>(
     key: string,
     change: (value: T | undefined) => Changed<T>,
-    options?: UpdateOptions & SchemaOption<T, unknown>,
+    options?: UpdateOptions & SchemaOption<T>,
   ): Promise<UpdateResult<T> | undefined>;
   /** Sends a raw request, for routes that have no method here. */
   send(request: HttpRequest): Promise<HttpResponse>;
@@ -205,9 +211,6 @@ export interface GyreClient extends CacheMethods, TokenMethods, TransactionMetho
    */
   with(options: WithOptions): GyreClient;
 }
-
-/** `NoInfer`, for compilers that lack it. */
-type NotInferred<T> = [T][T extends unknown ? 0 : never];
 
 export interface GyreSession extends GyreClient {
   /** Pass this to `session()` to resume the session elsewhere. Null before the first response. */

@@ -1,3 +1,4 @@
+import type { SchemaOption } from "./schema.ts";
 import type { Bytes } from "./wire.ts";
 
 /** Strings are stored as UTF-8. */
@@ -6,8 +7,8 @@ export type PutValue = string | Uint8Array | ArrayBuffer;
 export interface Readable {
   /** Decodes the value as UTF-8. A leading U+FEFF stays. */
   text(): string;
-  /** Skips a byte order mark. The type T is not checked. @throws SyntaxError if the value is not JSON. */
-  json<T = unknown>(): T;
+  /** Skips a byte order mark. Only a synchronous `schema` checks the type. @throws SyntaxError if it is not JSON. */
+  json<T = unknown>(options?: SchemaOption<unknown, T>): T;
 }
 
 /** One live value. */

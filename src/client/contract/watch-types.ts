@@ -1,6 +1,8 @@
 /** The public types of `watch` and `mirror`. */
+
 import type { Disposes } from "./disposal.ts";
 import type { GyreConnectionError, GyreError } from "./errors.ts";
+import type { SchemaOption } from "./schema.ts";
 import type { GyreValue } from "./value.ts";
 
 interface StreamOptions {
@@ -105,8 +107,11 @@ export interface GyreMirror {
   /** Undefined if the key is missing or has expired. `bytes` is a copy; `metadata` and `json()` are frozen. */
   get(key: string): GyreValue | undefined;
   getText(key: string): string | undefined;
-  /** Parsed once and deeply frozen, because all callers share it. @throws SyntaxError if the value is not JSON. */
-  getJson<T = unknown>(key: string): Readonly<T> | undefined;
+  /**
+   * Parsed once and deeply frozen, because all callers share it. With a `schema`, which must be synchronous, each call
+   * parses and validates its own copy. @throws SyntaxError if the value is not JSON.
+   */
+  getJson<T = unknown>(key: string, options?: SchemaOption<unknown, T>): Readonly<T> | undefined;
   /** The live keys, in no particular order. */
   keys(): string[];
   /** The mirror has every write that a majority of its replicas had acknowledged this long ago. */

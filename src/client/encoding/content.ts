@@ -1,6 +1,8 @@
 import { parseJson } from "../../core/encoding/json-numbers.ts";
 import { GyreError } from "../contract/errors.ts";
 import type { HttpResponse } from "../contract/http.ts";
+import { refuseUnknown } from "../contract/known-options.ts";
+import { checkSchema, type SchemaOption, validateNow } from "../contract/schema.ts";
 import type { BatchResult, GyreValue, Resolver } from "../contract/types.ts";
 import { type Bytes, fromBase64, fromUtf8, toBytes } from "../contract/wire.ts";
 import { pick, withInherited } from "./inherited.ts";
@@ -9,7 +11,7 @@ abstract class Content<Full> {
   abstract readonly bytes: Bytes;
   readonly #key: string | undefined;
 
-  /** `key` is only for the error of `json`. */
+  /** `key` is only for the errors of `json`. */
   constructor(fields: Fields<Full>, key: string | undefined) {
     Object.assign(this, fields);
     this.#key = key;
@@ -19,9 +21,21 @@ abstract class Content<Full> {
     return fromUtf8(this.bytes);
   }
 
-  json<T>(): T {
-    return parseValue(this.text(), this.#key, JSON.parse) as T;
+  json<T>(options?: SchemaOption<unknown, T>): T {
+    const schema = schemaOf("json", options);
+    const value = parseValue(this.text(), this.#key, JSON.parse);
+    return (schema ? validateNow(schema, "stored value", this.#key ?? "", value) : value) as T;
   }
+}
+
+/** @throws TypeError for anything but a schema in these options. */
+export function schemaOf(
+  method: string,
+  options: SchemaOption | undefined,
+): SchemaOption["schema"] {
+  refuseUnknown(method, options, { schema: true });
+  checkSchema(options?.schema);
+  return options?.schema;
 }
 
 /** Like `json()`, for a value that will be written back: a number that JavaScript would round keeps its digits. */

@@ -3,25 +3,17 @@
 import { type CacheOptions, getOrSet } from "../cache/get-or-set.ts";
 import { confine } from "../confinement/guard.ts";
 import { wholeKey } from "../confinement/keys.ts";
-import {
-  cannotUse,
-  checkFunction,
-  checkHeaders,
-  checkList,
-  checkWrite,
-  isObject,
-  wrongType,
-} from "../contract/checks.ts";
+import { cannotUse, checkFunction, checkList, checkWrite, wrongType } from "../contract/checks.ts";
 import type { ClientWorld, HttpResponse } from "../contract/http.ts";
 import { toJson } from "../contract/json.ts";
-import { type Known, refuseUnknown } from "../contract/known-options.ts";
+import { refuseUnknown } from "../contract/known-options.ts";
 import {
   ADD_OPTIONS,
   CALL_OPTIONS,
   GET_JSON_OPTIONS,
   GET_OPTIONS,
-  PUT_JSON_OPTIONS,
   PAGE_OPTIONS,
+  PUT_JSON_OPTIONS,
   PUT_OPTIONS,
   READ_OPTIONS,
   WRITE_OPTIONS,
@@ -84,7 +76,6 @@ import {
   type Bytes,
   CONTENT_TYPE,
   encodeMetadata,
-  hasTag,
   JSON_TYPE,
   keyPath,
   ownBytes,
@@ -92,7 +83,7 @@ import {
   withQuery,
 } from "../contract/wire.ts";
 import type { WithOptions } from "../contract/with-options.ts";
-import { limitsOf, pick, pickKnown, withInherited } from "../encoding/inherited.ts";
+import { limitsOf, pick, pickKnown } from "../encoding/inherited.ts";
 import {
   liveValues,
   readGetResponse,
@@ -125,6 +116,7 @@ import { changeNamespace, inNamespace, makeNamespace } from "./namespaces.ts";
 import type { Origin } from "./origin.ts";
 import { listKeys, requestPage, withPageSize } from "./pages.ts";
 import { countKeys, deleteRange } from "./prefix.ts";
+import { isBlob, sendRaw } from "./raw-request.ts";
 import { createToken, revokeToken } from "./tokens.ts";
 import { touch } from "./touch.ts";
 import { transact } from "./transact.ts";
@@ -141,24 +133,6 @@ interface GetMode {
 type Query = Parameters<typeof withQuery>[1];
 /** What differs between the requests on a key. */
 type KeyRequest = Omit<Outgoing, "target" | "subject" | "repeatable"> & Pick<GetMode, "forUpdate">;
-
-const REQUEST_FIELDS: Known<Outgoing> = {
-  method: true,
-  target: true,
-  headers: true,
-  body: true,
-  repeatable: true,
-  timeoutMs: true,
-  signal: true,
-  fresh: true,
-  streamed: true,
-  accept: true,
-  kind: false,
-  subject: false,
-  reads: false,
-  partOf: false,
-  urgent: false,
-};
 
 export class Client implements GyreClient {
   readonly namespace: string;
@@ -190,17 +164,9 @@ export class Client implements GyreClient {
 
   send(request: Outgoing): Promise<HttpResponse> {
     // Only the requests of the other methods have a kind.
-    return request?.kind === undefined ? this.#sendRaw(request) : this.#requester.send(request);
-  }
-
-  async #sendRaw(request: Outgoing): Promise<HttpResponse> {
-    refuseUnknown("send", request, REQUEST_FIELDS);
-    checkHeaders(request.headers);
-    const { body } = request;
-    if (!isObject(body) || isBlob(body)) return await this.#requester.send(request);
-    if (!(ArrayBuffer.isView(body) || hasTag(body, "ArrayBuffer")))
-      throw wrongType("body", body, "text, bytes or a Blob. For JSON, pass JSON.stringify(body)");
-    return await this.#requester.send({ ...withInherited(request), body: ownBytes(body as Bytes) });
+    return request?.kind === undefined
+      ? sendRaw(this.#requester, request)
+      : this.#requester.send(request);
   }
 
   session(token?: string): GyreSession {
@@ -544,10 +510,6 @@ export class Client implements GyreClient {
       read: (key, options) => this.#get(key, options, { forUpdate: true }),
     };
   }
-}
-
-function isBlob(value: unknown): value is Blob {
-  return value instanceof Blob || hasTag(value, "Blob") || hasTag(value, "File");
 }
 
 class Session extends Client implements GyreSession {

@@ -14,6 +14,7 @@ import { TOUCHES } from "../contract/wire.ts";
 import { pickKnown } from "../encoding/inherited.ts";
 import type { Requester } from "../transport/request.ts";
 import { Attempts } from "./attempts.ts";
+import { changedArgument, snapshotOf } from "./changed-argument.ts";
 import { isOwnError, isOwnGyreError } from "./own-errors.ts";
 import { versionOf, withExpiriesKept } from "./transact-touches.ts";
 import { type Draft, TransactionBuilder } from "./transaction-builder.ts";
@@ -63,13 +64,17 @@ export async function transact<Keys extends readonly string[]>(
       const draft: Draft = { operations: new Map(), namespace };
       const transaction = new TransactionBuilder(refuseCommit, draft);
       for (const { key, etag } of entries) transaction.check(key, etag);
+      const before = snapshotOf(entries);
       try {
         await change(entries as Entries<Keys>, transaction);
       } finally {
         draft.isClosed = true;
       }
       const added = [...draft.operations.values()];
-      if (added.every(({ op, key }) => op === "check" && keys.includes(key))) return undefined;
+      if (added.every(({ op, key }) => op === "check" && keys.includes(key))) {
+        if (snapshotOf(entries) === before) return undefined;
+        throw changedArgument("transact", "call put or putJson of its second argument");
+      }
       const written = keys.filter((key) => draft.operations.get(key)?.op !== "check");
       const ignoresTouches = response.headers.has(TOUCHES) && !isStrict;
       const all = await withExpiriesKept(added, reading, ignoresTouches, get);

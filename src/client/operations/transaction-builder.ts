@@ -1,5 +1,5 @@
 /** Collects the operations of a transaction, in their wire form. */
-import { withNever } from "../encoding/writes.ts";
+
 import {
   cannotUse,
   checkNamespace,
@@ -11,6 +11,7 @@ import {
 import { toJson } from "../contract/json.ts";
 import { type Known, refuseUnknown } from "../contract/known-options.ts";
 import { TRANSACTION_ADD_OPTIONS, TRANSACTION_PUT_OPTIONS } from "../contract/option-names.ts";
+import { checkSchema, type SchemaOption, validateNow } from "../contract/schema.ts";
 import type {
   CommitOptions,
   Transaction,
@@ -21,6 +22,7 @@ import type {
 import type { PutValue } from "../contract/value.ts";
 import { JSON_TYPE, toBase64, toBytes } from "../contract/wire.ts";
 import { pickKnown } from "../encoding/inherited.ts";
+import { withNever } from "../encoding/writes.ts";
 
 export interface WireOperation {
   readonly op: "get" | "check" | "put" | "delete" | "add";
@@ -79,10 +81,14 @@ export class TransactionBuilder implements Transaction {
     return this.#write("put", key, options, { ...fields, value: toBase64(toBytes(value)) });
   }
 
-  putJson(key: string, value: unknown, options: TransactionPutOptions = {}): this {
-    const fields = optionFields("putJson", options, TRANSACTION_PUT_OPTIONS);
+  putJson(key: string, value: unknown, options: TransactionPutOptions & SchemaOption = {}): this {
+    const known = { ...TRANSACTION_PUT_OPTIONS, schema: true };
+    const { schema, ...fields }: SchemaOption = optionFields("putJson", options, known);
+    checkSchema(schema);
     const contentType = options.contentType ?? JSON_TYPE;
-    const encoded = toBase64(toBytes(toJson("a value", value)));
+    const text = toJson("a value", value);
+    if (schema) validateNow(schema, "new value", key, JSON.parse(text));
+    const encoded = toBase64(toBytes(text));
     return this.#write("put", key, options, { ...fields, contentType, value: encoded });
   }
 

@@ -28,6 +28,7 @@ import { pickKnown, withInherited } from "../encoding/inherited.ts";
 import { liveValues, readGetResponse } from "../encoding/responses.ts";
 import { TOUCH_TERMS, type WithTouchTerms } from "../encoding/writes.ts";
 import { Attempts } from "./attempts.ts";
+import { changedArgument, snapshotOf } from "./changed-argument.ts";
 import type { Defaults } from "./defaults.ts";
 import { isOwnGyreError } from "./own-errors.ts";
 import { conditionOf } from "./update-condition.ts";
@@ -53,8 +54,8 @@ interface Format<Given, Next> {
   /** @throws GyreError if the function cannot be given all of them. */
   decode(values: readonly GyreValue[], endpoint: string): Given | Promise<Given>;
   encode(next: Next): PutValue | Promise<PutValue>;
-  /** Whether the function has changed the argument that `decode` made of the values. */
-  isChanged?(given: Given, values: readonly GyreValue[]): boolean;
+  /** Called before the function gets `given`. The result tells afterwards whether it has changed that. */
+  track(given: Given, values: readonly GyreValue[]): () => boolean;
 }
 
 export const BYTES: Format<readonly GyreValue[], PutValue> = {
@@ -63,6 +64,11 @@ export const BYTES: Format<readonly GyreValue[], PutValue> = {
   conflict: "siblings",
   decode: (values) => values,
   encode: (next) => next,
+  track: ([...values]) => {
+    // Of a copy of the array, because sorting the siblings changes none of them.
+    const before = snapshotOf(values);
+    return () => snapshotOf(values) !== before;
+  },
 };
 
 export function jsonFormat<T>(
@@ -84,8 +90,10 @@ export function jsonFormat<T>(
       if (schema) await validate(schema, "new value", key, JSON.parse(text));
       return text;
     },
-    isChanged: (given, [old]) =>
-      old !== undefined && JSON.stringify(given) !== JSON.stringify(exactJson(old, key)),
+    track:
+      (given, [old]) =>
+      () =>
+        old !== undefined && JSON.stringify(given) !== JSON.stringify(exactJson(old, key)),
   };
 }
 
@@ -143,11 +151,10 @@ async function repeatUpdate<Given, Next>(
     if (lost && isKeyUsedUp()) throw lost;
     const values = liveValues(got);
     const argument = await format.decode(values, response.endpoint);
+    const isChanged = format.track(argument, values);
     const value = await change(argument);
-    if (value === undefined && format.isChanged?.(argument, values))
-      throw cannotUse(
-        "an update function that changes its argument and returns nothing: return the new value",
-      );
+    if (value === undefined && isChanged())
+      throw changedArgument(format.method, "return the new value");
     if (value === undefined) return undefined;
     const encoded = value === null ? null : await format.encode(value);
     const condition = conditionOf(given, response, etag, isAtomic());

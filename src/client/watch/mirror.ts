@@ -1,4 +1,5 @@
 /** A local copy of a prefix or of named keys, kept current by a watch. */
+
 import {
   cannotUse,
   checkCall,
@@ -12,6 +13,7 @@ import { disposable } from "../contract/disposal.ts";
 import { GyreMirrorError } from "../contract/errors.ts";
 import { type Known, refuseUnknown } from "../contract/known-options.ts";
 import { MIRROR_OPTIONS } from "../contract/option-names.ts";
+import type { SchemaOption } from "../contract/schema.ts";
 import type { GyreValue } from "../contract/types.ts";
 import type {
   GyreMirror,
@@ -21,6 +23,7 @@ import type {
   WatchPut,
 } from "../contract/watch-types.ts";
 import type { Bytes } from "../contract/wire.ts";
+import { schemaOf } from "../encoding/content.ts";
 import { pick, withInherited } from "../encoding/inherited.ts";
 import { onAbort, unlessAborted } from "../transport/signals.ts";
 import { wallMsOf } from "../transport/system-world.ts";
@@ -158,8 +161,9 @@ class Mirror implements GyreMirror {
     return this.get(key)?.text();
   }
 
-  getJson<T>(key: string): T | undefined {
-    return this.get(key)?.json();
+  getJson<T>(key: string, options?: SchemaOption<unknown, T>): T | undefined {
+    schemaOf("a mirror's getJson", options);
+    return this.get(key)?.json(options);
   }
 
   keys(): string[] {
@@ -333,7 +337,8 @@ class MirroredValue implements GyreValue {
     return this.#text;
   }
 
-  json<T>(): T {
+  json<T>(options?: SchemaOption<unknown, T>): T {
+    if (schemaOf("json", options)) return this.#value.json(options);
     if (this.#json === undefined) this.#json = deepFreeze(this.#value.json());
     return this.#json as T;
   }

@@ -1,5 +1,6 @@
 /** How errors narrow. The compiler checks most of this file. */
 import { expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
 import {
   type GyreConnectionError,
   GyreError,
@@ -7,14 +8,7 @@ import {
 } from "../../../src/client/client.ts";
 import type { KnownFacts } from "../../../src/client/contract/error-facts.ts";
 import type { ProblemCode } from "../../../src/http/message/problem.ts";
-
-type Same<A, B> =
-  (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false;
-
-/** Compiles only if the value has exactly this type. */
-function typed<Wanted>() {
-  return <Given>(value: Given, ..._: Same<Given, Wanted> extends true ? [] : [never]) => value;
-}
+import { typed } from "../../support/typed.ts";
 
 const HEAD = { status: 412, headers: new Headers(), endpoint: "http://a" };
 
@@ -46,6 +40,14 @@ test("the code and the reason of an error narrow its fields", () => {
   typed<never>()(undefined as Exclude<ProblemCode, KnownFacts["code"]>);
 });
 
+test("every documented code is in the type", () => {
+  const types = readFileSync("src/client/contract/error-facts.ts", "utf8");
+  const rows = readFileSync("docs/reference/api.md", "utf8").match(/^\| [45]\d\d \| `[^|]+/gm);
+  const codes = rows?.join().match(/(?<=`)\w+(?=`)/g) ?? [];
+  expect(codes.length).toBeGreaterThan(40);
+  expect(codes.filter((code) => !types.includes(`"${code}"`))).toEqual([]);
+});
+
 class Tagged extends GyreError {
   readonly tag = "mine";
 }
@@ -58,10 +60,8 @@ function released(error: unknown, either: GyreError | GyreConnectionError): unkn
     const plain: GyreError = error;
     let { code } = error;
     if (error.code === "http_502") code = "unavailable";
-    // @ts-expect-error: the code is misspelled.
-    if (error.code === "quota_exceded") code = "internal";
-    // @ts-expect-error: also on an error that `instanceof` has not narrowed.
-    if (plain.code === "not_fund") code = "internal";
+    // A comparison with a misspelled code compiles only if the type admits that code.
+    typed<never>()(undefined as Extract<"quota_exceded", typeof error.code | typeof plain.code>);
     seen.push(code.toUpperCase(), plain.problem["reason"]);
   }
   return seen;

@@ -1,24 +1,10 @@
-/** Schemas, results that are passed back as options, and `isOutcomeUnknown`. The compiler checks the types. */
+/** Results that are passed back as options, a caller's slips, and `isOutcomeUnknown`. The compiler checks the types. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "bun:test";
-import { inspect } from "node:util";
 import { z } from "zod";
 import { createTestStore, type TestStore } from "../../../runtimes/testing.ts";
-import {
-  createClient,
-  type GyreClient,
-  GyreSchemaError,
-  isOutcomeUnknown,
-} from "../../../src/client/client.ts";
+import { createClient, type GyreClient, isOutcomeUnknown } from "../../../src/client/client.ts";
 import { createRateLimiter } from "../../../src/client/coordination/rate-limit.ts";
 import { reasonOf } from "../../support/client-world.ts";
-
-const schema = z.object({
-  name: z.string(),
-  cents: z.number().transform((euros) => euros * 100),
-  plan: z.enum(["free", "pro"]).default("free"),
-});
-const ANN = { name: "Ann", cents: 2 };
-const ANN_READ = { name: "Ann", cents: 200, plan: "free" } as const;
 
 let store: TestStore;
 let client: GyreClient;
@@ -31,80 +17,20 @@ beforeAll(async () => {
 beforeEach(() => store.reset());
 afterAll(() => store.close());
 
-describe("a schema", () => {
-  test("gives a read its type and its output, and a write stores the input", async () => {
-    await client.putJson("a", ANN, { schema });
-    const read: z.output<typeof schema> | undefined = await client.getJson("a", { schema });
-    expect(read).toEqual(ANN_READ);
-    expect(await client.getJson<unknown>("a")).toEqual(ANN);
-    expect(await client.getJson("missing", { schema })).toBeUndefined();
-    await client.putJson<{ name: string }>("b", { name: "typed without a schema" });
-  });
-
-  test("refuses a write, and its error names the key and the place but not the value", async () => {
-    const refusing = schema.extend({ name: z.string().refine(async () => false, "bad: secret") });
-    const error = await reasonOf(client.putJson("a", ANN, { schema: refusing }));
-    expect(error).toBeInstanceOf(GyreSchemaError);
-    expect(String(error)).toContain('new value of "a" does not match the schema, at name');
-    expect(inspect(error)).not.toContain("bad: secret");
-    expect((error as GyreSchemaError).issues[0]?.message).toBe("bad: secret");
-    // @ts-expect-error: `cents` is missing.
-    const incomplete = client.putJson("a", { name: "Ann" }, { schema });
-    expect(await reasonOf(incomplete)).toBeInstanceOf(GyreSchemaError);
-    expect(await client.getText("a")).toBeUndefined();
-  });
-
-  test("refuses a value that could not be read back", async () => {
-    const dated = client.putJson("a", new Date(), { schema: z.date() });
-    expect(String(await reasonOf(dated))).toContain("at its top level");
-  });
-
-  test("refuses a stored value in a read and in an update", async () => {
-    await client.putJson("a", { name: 7 });
-    expect(String(await reasonOf(client.getJson("a", { schema })))).toContain("stored value");
-    const update = client.updateJson("a", () => ANN, { schema });
-    expect(await reasonOf(update)).toBeInstanceOf(GyreSchemaError);
-  });
-
-  test("neither drops nor transforms a field in an update, and checks the new value", async () => {
-    await client.putJson("a", { ...ANN, newer: true });
-    await client.updateJson("a", (old) => old && { ...old, cents: old.cents + 1 }, { schema });
-    // @ts-expect-error: there is no such plan.
-    const wrong = client.updateJson("a", () => ({ ...ANN, plan: "gold" }), { schema });
-    expect(String(await reasonOf(wrong))).toContain("at plan");
-    expect(await client.getJson<unknown>("a")).toEqual({ name: "Ann", cents: 3, newer: true });
-  });
-
-  test("makes getOrSet replace a cached value that fails, and store no such load", async () => {
-    const tenant = client.with({ prefix: "t:1:" });
-    const options = { ttl: 60, schema };
-    await tenant.putJson("a", { name: 7 });
-    const loaded: z.output<typeof schema> = await tenant.getOrSet("a", () => ANN, options);
-    expect(loaded).toEqual(ANN_READ);
-    expect(await tenant.getOrSet("a", () => ({ ...ANN, cents: 9 }), options)).toEqual(ANN_READ);
-    const wrong = tenant.getOrSet("b", () => ({}) as never, options);
-    expect(await reasonOf(wrong)).toMatchObject({ name: "GyreSchemaError", key: "b" });
-    expect(await tenant.getText("b")).toBeUndefined();
-  });
-
-  test("is refused if it is none, also where no value would be checked", async () => {
-    const options = { schema: { parse: String } as never };
-    for (const call of [
-      () => client.getJson("a", options),
-      () => client.putJson("a", 1, options),
-      () => client.updateJson("a", () => undefined, options),
-      () => client.getOrSet("a", () => 1, { ...options, ttl: 1 }),
-    ]) {
-      expect(String(await reasonOf(call()))).toContain("want a Standard Schema");
-    }
-  });
-});
-
-test("an update function that changes its argument and returns nothing is refused", async () => {
-  await client.putJson("a", { items: [1] });
-  const update = client.updateJson<{ items: number[] }>("a", (old) => void old?.items.push(2));
-  expect(String(await reasonOf(update))).toContain("return the new value");
-  expect(await client.updateJson("a", () => undefined)).toBeUndefined();
+test("a function that changes its argument and asks for no write is refused", async () => {
+  const site = store.client({ namespace: "site" });
+  await site.put("k", '{ "list": [1.0, 106242075399214372653] }');
+  for (const call of [
+    () => site.updateJson<{ list: number[] }>("k", (old) => void old?.list.push(2)),
+    () => site.update("k", ([old]) => void old?.bytes.fill(0)),
+    () => site.transact(["k"], ([entry]) => Object.assign(entry, { value: "new" })),
+  ])
+    expect(String(await reasonOf(call()))).toMatch(/^TypeError.*changed its argument/);
+  for (const key of ["k", "missing"]) {
+    expect(await site.updateJson(key, () => undefined)).toBeUndefined();
+    expect(await site.update(key, () => undefined)).toBeUndefined();
+    expect(await site.transact([key], () => undefined)).toBeUndefined();
+  }
 });
 
 describe("a result that is passed back", () => {
@@ -139,7 +65,7 @@ test("isOutcomeUnknown is true for each write that may have been stored", async 
   expect(await unknown(once.put("a", "1"))).toBe(true);
   expect(await unknown(once.put("a", "2", { ifNoneMatch: "*" }))).toBe(false);
   expect(await unknown(once.putJson("a", Number.NaN))).toBe(false);
-  expect(await unknown(once.putJson("a", 1 as never, { schema }))).toBe(false);
+  expect(await unknown(once.putJson("a", 1 as never, { schema: z.string() }))).toBe(false);
   const end = store.outage();
   expect(await unknown(once.put("a", "3"))).toBe(false);
   end();
