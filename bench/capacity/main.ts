@@ -5,7 +5,7 @@
  *     npm run bench -- capacity [--keys 100000] [--times 1] [--only rebuild,add] [--runtime bun] [--filled DIR]
  *
  * Three nodes without clients hold `--keys` values of 200 bytes, and then `--times` as many. The rows are written
- * straight into the files, in key order. docs/operations/capacity.md says what each phase times. `cold` and `far` run
+ * straight into the files, in key order. docs/reference/capacity.md says what each phase times. `cold` and `far` run
  * only at the smaller size. A run needs Linux, a C compiler for `cold`, and 3 KB for each key in TMPDIR.
  *
  * Processor time and bytes written (to files, and on Node also to sockets) are those of all nodes and the command.

@@ -22,7 +22,7 @@ export async function systemdFault(files: CliFiles, machine: Machine): Promise<s
   if (version < SYSTEMD_VERSION_MIN)
     return `The unit needs systemd ${SYSTEMD_VERSION_MIN}, and this machine has ${version}`;
   return version < SYSTEMD_VERSION_WITHOUT_OWN_SERVICES && (await hasOwnService(files))
-    ? "The node has a service of your own (to switch, see docs/operations/systemd.md#a-service-of-your-own)"
+    ? "The node has a service of your own (to switch, see docs/reference/systemd.md#a-service-of-your-own)"
     : null;
 }
 

@@ -1,4 +1,4 @@
-/** Whether a machine is ready, given the states of its members (docs/operations/cores.md). */
+/** Whether a machine is ready, given the states of its members (docs/reference/cores.md). */
 import type { Readiness } from "../../http/message/deps.ts";
 
 export interface MemberReadiness extends Readiness {

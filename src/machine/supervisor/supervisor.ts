@@ -1,4 +1,4 @@
-/** Starts, restarts and stops the members of a machine (docs/operations/cores.md). */
+/** Starts, restarts and stops the members of a machine (docs/reference/cores.md). */
 import { memberDirectory } from "../../config/config-members.ts";
 import type { Clock, Timer } from "../../env/clock.ts";
 import { CliError, EXIT, usageError } from "../../program/platform/errors.ts";

@@ -7,7 +7,7 @@
  * - the routing client chose its machine, and does not repeat it. That client repeats every single get.
  *
  * It must then fail with no response, or with a 503 that the API documents. The impaired machine may also
- * respond with the 408 by which a stopping node closes an idle connection (docs/operations/running.md).
+ * respond with the 408 by which a stopping node closes an idle connection (docs/reference/nodes.md).
  */
 import type { Violation } from "../chaos/checkers/violation.ts";
 import type { Operation } from "../chaos/history.ts";

@@ -57,7 +57,7 @@ export function loseNewest(kit: FaultKit): void {
  */
 export function rollBack(kit: FaultKit): void {
   const { durability, reaping } = kit.world.options;
-  // With durability=process a rollback looks like a power cut, and reaped values come back (docs/operations/running.md,
+  // With durability=process a rollback looks like a power cut, and reaped values come back (docs/reference/nodes.md,
   // "Durability").
   if (durability === "process" && reaping !== null) return;
   const node = victim(kit);
