@@ -1,5 +1,5 @@
 /** The options of a machine that runs one member on each of several cores (docs/operations/cores.md). */
-import { z } from "zod";
+import * as z from "zod";
 import { option, switchOption } from "./config-option.ts";
 import { text, wholeNumber } from "./config-values.ts";
 

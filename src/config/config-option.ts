@@ -1,4 +1,4 @@
-import { z } from "zod";
+import * as z from "zod";
 import { type ListenAddress, listenAddress, text, wholeNumber, yesOrNo } from "./config-values.ts";
 
 /** One option. `Value` is its parsed type. */

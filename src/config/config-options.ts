@@ -1,5 +1,5 @@
 /** Declares each option of `gyre serve` once: flag, environment variable, file key, type, default and help. */
-import { z } from "zod";
+import * as z from "zod";
 import { ADDRESS_CHARACTERS_MAX, FOUNDERS_MAX } from "../cluster/members/cluster-limits.ts";
 import { HOST_CHARACTERS_MAX } from "../cluster/members/member-platforms.ts";
 import { MACHINE_NAME } from "../core/base/ids.ts";

@@ -1,5 +1,5 @@
 /** Value types of the configuration. Each parses text (flag, environment) or JSON (file). */
-import { z } from "zod";
+import * as z from "zod";
 
 /** `host` has no brackets around an IPv6 address. */
 export interface ListenAddress {

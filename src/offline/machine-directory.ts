@@ -6,7 +6,7 @@
  *
  * `all` and `leaving` may be absent. Which members exist is told by their directories, and not by this file.
  */
-import { z } from "zod";
+import * as z from "zod";
 import { CORES_MAX } from "../config/config-cores.ts";
 import { ConfigError } from "../config/config-error.ts";
 import { memberDirectory } from "../config/config-members.ts";

@@ -8,7 +8,7 @@
  * `machine` is the content of `machine.json`, and `sha256` that of the member's manifest. Versions without `--cores`
  * refuse the format, rather than restore a part.
  */
-import { z } from "zod";
+import * as z from "zod";
 import { CORES_MAX } from "../config/config-cores.ts";
 import { utf8Decode } from "../core/base/bytes.ts";
 import { orNull } from "../core/base/or-null.ts";

@@ -1,5 +1,5 @@
 /** The directory of a cluster backup (docs/internals/backup-format.md). */
-import { z } from "zod";
+import * as z from "zod";
 import { BACKUP_LINE_BYTES_MAX } from "../../core/base/limits.ts";
 import {
   type BackupEntry,

@@ -1,5 +1,5 @@
 /** Writes the directory of a cluster backup, and the state that lets an unfinished one resume. */
-import { z } from "zod";
+import * as z from "zod";
 import { joinBytes } from "../../core/base/bytes.ts";
 import { STARTING_OVER } from "../../core/records/backup-entry.ts";
 import { CliError, usageError } from "../../program/platform/errors.ts";

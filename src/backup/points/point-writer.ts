@@ -1,5 +1,5 @@
 /** Writes the entries of one restore point in parts, and then its catalog and its manifest. */
-import { z } from "zod";
+import * as z from "zod";
 import { utf8Encode } from "../../core/base/bytes.ts";
 import { CliError } from "../../program/platform/errors.ts";
 import { NAMESPACE, TOKENS } from "../cluster/backup-files.ts";

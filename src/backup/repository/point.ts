@@ -1,5 +1,5 @@
 /** The manifest of a restore point, and the names in a repository (docs/internals/backup-format.md). */
-import { z } from "zod";
+import * as z from "zod";
 import { bytesToHex, utf8Decode, utf8Encode } from "../../core/base/bytes.ts";
 import { orNull } from "../../core/base/or-null.ts";
 import type { Platform } from "../../program/platform/platform.ts";

@@ -1,6 +1,6 @@
 /** Reads and writes the manifests and parts of a repository. Objects never change, so writers need no lock. */
 
-import { z } from "zod";
+import * as z from "zod";
 import { utf8Decode, utf8Encode } from "../../core/base/bytes.ts";
 import { counted } from "../../core/base/counted.ts";
 import { orNull } from "../../core/base/or-null.ts";

@@ -1,5 +1,5 @@
 /** Records how far a restore has come, so that it can resume in a cluster that is no longer empty. */
-import { z } from "zod";
+import * as z from "zod";
 import { bytesToHex } from "../../core/base/bytes.ts";
 import { CliError, usageError } from "../../program/platform/errors.ts";
 import type { Platform } from "../../program/platform/platform.ts";

@@ -1,5 +1,5 @@
 /** Computes which nodes `gyre dev` starts, from its flags and the settings of an earlier run. */
-import { z } from "zod";
+import * as z from "zod";
 import { CORES_MAX } from "../../config/config-cores.ts";
 import { counted } from "../../core/base/counted.ts";
 import { CliError, usageError } from "../../program/platform/errors.ts";

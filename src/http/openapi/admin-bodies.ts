@@ -2,7 +2,7 @@
  * Schemas of the admin request bodies. They validate requests and describe them in /openapi.json. Each is a function,
  * so that a node builds none at startup. An error text completes the sentence `Cannot read "field": want ...`.
  */
-import { z } from "zod";
+import * as z from "zod";
 import { ALL_NAMESPACES, CLUSTER_RIGHTS, RIGHTS, type Right } from "../../core/access/permit.ts";
 import { BACKUP_INTERVAL_MAX_MS } from "../../core/base/backup-age.ts";
 import { base64Decode, utf8Length } from "../../core/base/bytes.ts";

@@ -1,5 +1,5 @@
 /** The bodies of Cloudflare's KV REST API in /openapi.json. */
-import { z } from "zod";
+import * as z from "zod";
 import {
   CLOUDFLARE_BULK_GET_KEYS_MAX,
   CLOUDFLARE_BULK_KEYS_MAX,

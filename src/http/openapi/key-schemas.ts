@@ -1,5 +1,5 @@
 /** The schemas of the key routes and of problem documents. */
-import { z } from "zod";
+import * as z from "zod";
 import { BATCH_OPS_MAX, TRANSACTION_KEYS_MAX } from "../../core/base/limits.ts";
 import { PROBLEM_CODES } from "../message/problem.ts";
 import { list, optional, primitives } from "./primitives.ts";

@@ -1,5 +1,5 @@
 /** The schemas of one node: its backups, quarantined rows, reaping, restore, disk and links. */
-import { z } from "zod";
+import * as z from "zod";
 import { quarantineDropBody } from "./admin-bodies.ts";
 import { list, optional, primitives } from "./primitives.ts";
 

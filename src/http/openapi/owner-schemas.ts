@@ -1,5 +1,5 @@
 /** The schema of a namespace's owners, for clients that route. */
-import { z } from "zod";
+import * as z from "zod";
 import { list, primitives } from "./primitives.ts";
 
 export function ownerSchemas({ text, int } = primitives()) {

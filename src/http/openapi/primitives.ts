@@ -1,5 +1,5 @@
 /** Building blocks of the schemas. */
-import { z } from "zod";
+import * as z from "zod";
 
 /** zod schemas are immutable, so one instance of each serves all fields. */
 export function primitives() {

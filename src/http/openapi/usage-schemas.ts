@@ -1,5 +1,5 @@
 /** The schemas of usage and hot spots. */
-import { z } from "zod";
+import * as z from "zod";
 import { list, primitives } from "./primitives.ts";
 
 export function usageSchemas({ text, int, number, flag } = primitives()) {

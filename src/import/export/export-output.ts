@@ -1,5 +1,5 @@
 /** The destination of an export, and the state file that lets an unfinished one resume. */
-import { z } from "zod";
+import * as z from "zod";
 import { counted } from "../../core/base/counted.ts";
 import { CliError, usageError } from "../../program/platform/errors.ts";
 import { checkDestination } from "../../program/platform/paths.ts";

@@ -8,7 +8,7 @@
  * proves nothing, since keys may have been deleted or the input replaced. It only shows how far the import got, and
  * thus which items to compare with the store. `reached` in the header preserves that when the runs are rewritten.
  */
-import { z } from "zod";
+import * as z from "zod";
 import { CliError } from "../../program/platform/errors.ts";
 import type { Platform, Sha256 } from "../../program/platform/platform.ts";
 import { type BulkTarget, differenceOf } from "../../program/remote/bulk-target.ts";

@@ -5,7 +5,7 @@
  * `{"keys":["ca978112ca1bbdcafac231b3"]}` per acknowledged batch. That is the start of the SHA-256 of the key `a`: keys
  * may be secrets, as session ids are. It is trusted only when named with --resume, like the journal of a file.
  */
-import { z } from "zod";
+import * as z from "zod";
 import { utf8Encode } from "../../core/base/bytes.ts";
 import type { Platform } from "../../program/platform/platform.ts";
 import { type BulkTarget, differenceOf } from "../../program/remote/bulk-target.ts";

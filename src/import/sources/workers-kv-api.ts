@@ -1,5 +1,5 @@
 /** Sends requests for one namespace to Cloudflare's REST API, within its rate limit. */
-import { z } from "zod";
+import * as z from "zod";
 import { VALUE_BYTES_MAX } from "../../core/base/limits.ts";
 import { parseJson } from "../../core/encoding/json-numbers.ts";
 import { sleep } from "../../env/worker.ts";

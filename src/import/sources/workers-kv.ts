@@ -1,5 +1,5 @@
 /** Reads a live Workers KV namespace: its listing has the metadata and expiry, and each value is a request. */
-import { z } from "zod";
+import * as z from "zod";
 import { utf8Encode } from "../../core/base/bytes.ts";
 import { numberOf } from "../../core/encoding/json-numbers.ts";
 import { CliError } from "../../program/platform/errors.ts";
