@@ -91,9 +91,9 @@ export function unsynced(workspace: Workspace, port: number): Store {
   return { ...OURS, title: "Gyre on Node, commits not synced", servers };
 }
 
-/** Extracts a commit's sources until this process exits. @throws CliError without git's history. */
-export function releasedRoot(commit: string): string {
-  const program = takeReleased(commit);
+/** Extracts a commit's sources, and `more` paths, until this process exits. @throws CliError without git's history. */
+export function releasedRoot(commit: string, ...more: string[]): string {
+  const program = takeReleased(commit, ...more);
   if (program === null) throw new CliError(`Commit ${commit} is not in git's history here`);
   process.once("exit", () => program.remove());
   return program.root;

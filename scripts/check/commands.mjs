@@ -26,6 +26,10 @@ export const BENCHMARKS = {
   ),
   throughput: node("gets and puts a second, on one node and on three", "bench/main.ts"),
   peers: node("Gyre beside etcd and NATS KV", "bench/peers.ts"),
+  wide: node(
+    "the processor time of every kind of call, beside etcd and Redis",
+    "bench/wide/main.ts",
+  ),
   atomic: node("atomic keys, counters and transactions", "bench/atomic.ts"),
   bulk: node("batches, lists and other bulk work", "bench/bulk/main.ts"),
   erasure: node("what the erasure of old values adds to a put", "bench/erasure.ts"),

@@ -53,7 +53,7 @@ export function ensureEdgeRuntimes() {
   return install(folderOf("edge-runtimes"));
 }
 
-/** Installs the package `etcd3`, which only `npm run bench -- application` needs. It works without install scripts. */
+/** Installs the package `etcd3`, which only the benchmarks `application` and `wide` need. It works without install scripts. */
 export function ensureEtcdClient() {
   return install(folderOf("etcd-client"));
 }
