@@ -71,7 +71,7 @@ function textIn(page: string, ...languages: readonly string[]): string {
 
 /** Expected output of the last command, for pages whose examples build on each other. */
 const ENDINGS: Readonly<Record<string, string>> = {
-  "docs/guides/conflicts.md": "milk, bread, eggs",
+  "docs/guides/consistency.md": "milk, bread, eggs",
 };
 
 const directory = mkdtempSync(join(tmpdir(), "gyre-pages-"));
@@ -202,19 +202,11 @@ describe.skipIf(TOOLS.length < 3)("the examples of", () => {
   }
 });
 
-/** Setup code for a page whose example needs siblings. */
-const PREPARED: Readonly<Record<string, string>> = {
-  "docs/guides/conflicts.md": `import { createClient } from "gyre-client";
-    const client = createClient({ endpoints: ["http://127.0.0.1:7101"] });
-    await client.put("list", "milk");
-    const { context } = await client.get("list");
-    for (const items of ["milk, bread", "milk, eggs"]) await client.put("list", items, { context });`,
-};
 /** The key that a page's program writes, and the sorted words of its value. */
 const LEFT: Readonly<Record<string, readonly [string, string]>> = {
   "README.md": ["greeting", "hello"],
   "docs/reference/api.md": ["cart:7", '{"items":2}'],
-  "docs/guides/conflicts.md": ["list", "bread eggs milk"],
+  "docs/guides/consistency.md": ["list", "bread eggs milk"],
 };
 
 /** documented-programs.test.ts or `npm run campaign -- conformance` runs the programs of these pages. */
@@ -242,7 +234,7 @@ describe.skipIf(TOOLS.length < 3)("the JavaScript of", () => {
     // Its first token would lock the other pages out of the cluster, so tokens.test.ts runs it on a separate node.
     .filter((page) => page !== "docs/operations/security.md");
   test.each(pages.filter((page) => !MANY_PROGRAMS.includes(page)))("%s", async (page) => {
-    const written = `${PREPARED[page] ?? ""}\n${textIn(page, "js", "ts")}`;
+    const written = textIn(page, "js", "ts");
     const program = here(written.includes("createNode") ? await nodeHere(written) : written);
     writeFileSync(join(directory, "page.ts"), withSources(program));
     const { status, stderr } = run(join(PINNED, "node"), "page.ts");

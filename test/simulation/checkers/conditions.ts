@@ -1,6 +1,6 @@
 /**
  * Checks that a race at one node has one winner, and that a conditional write replaces only the values that its
- * condition names (docs/guides/conditional-writes.md). The coordinator reads on the client's behalf, so the new record's context shows
+ * condition names (docs/guides/consistency.md#conditional-writes). The coordinator reads on the client's behalf, so the new record's context shows
  * what the write replaced.
  */
 import type { Op } from "../history.ts";

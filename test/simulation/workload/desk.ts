@@ -86,7 +86,7 @@ export class Desk {
 
   /**
    * A single-node cluster has no other clock to compare with. If its clock is hours off, a session token that it issues
-   * or receives may look expired (docs/guides/sessions.md).
+   * or receives may look expired (docs/guides/consistency.md#sessions).
    */
   misdatesSessions(op: Op): boolean {
     const isMisdated = this.#wasAloneAndWrong(op);
