@@ -375,10 +375,7 @@ test("the examples of the client's manual run one after the other", () => {
   expect(said).toBe("cart:7 18\nkeep the first\n[ 'milk', 'tea' ]\nonly 5 left\n");
 });
 
-test("the examples of the guide to atomic keys run one after the other", async () => {
-  const kinds = { exact: { kind: "atomic" }, hits: { kind: "counters", windowSeconds: 60 } };
-  for (const [name, settings] of Object.entries(kinds))
-    await fetch(`${url}/v1/namespaces/${name}`, { method: "PUT", body: JSON.stringify(settings) });
+test("the examples of the guide to atomic keys run one after the other", () => {
   // More numbers than a key has receipts, from the guide's recipe.
   const program = `${ATOMIC}
     const numbers = await Promise.all(Array.from({ length: 12 }, async (_, worker) => {
@@ -390,7 +387,7 @@ test("the examples of the guide to atomic keys run one after the other", async (
     console.log(new Set(numbers.flat()).size, "up to", Math.max(...numbers.flat()));`;
   const said = execFileSync(join(PINNED, "node"), [build("atomic", program)], { encoding: "utf8" });
   expect(said).toBe(
-    "only 2 left\nnumber 1 and again 1\nheld by web-1\nreleased in time: true\n4 990\nattempts left: 5\nlogged in: false\n[ 'ann' ]\n1200 up to 1201\n",
+    "only 2 left\nlogged in: false\n[ 'ann' ]\n4 990\nattempts left: 5\nheld by web-1\nreleased in time: true\nnumber 1 and again 1\n1200 up to 1201\n",
   );
 });
 

@@ -14,12 +14,12 @@ export interface Excuse {
 
 export const EXCUSES = {
   "most clocks wrong": {
-    section: "docs/reference/atomic.md#expiry",
+    section: "docs/reference/guarantees.md#expiry",
     accepts:
       "an expiry that is off by the error, and a repeat of a write whose receipt may have ended",
   },
   "clocks evenly split": {
-    section: "docs/reference/atomic.md#expiry",
+    section: "docs/reference/guarantees.md#expiry",
     accepts: "an expiry that is late by the difference",
   },
   "no other clock": {
@@ -31,11 +31,11 @@ export const EXCUSES = {
     accepts: "such an expiry, until the true time has reached the stamp",
   },
   "late copy without an issue time": {
-    section: "docs/reference/atomic.md#late-and-repeated-writes",
+    section: "docs/reference/guarantees.md#late-and-repeated-writes",
     accepts: "one more effect for each such copy, after it has arrived",
   },
   "issue time that does not count": {
-    section: "docs/reference/atomic.md#late-and-repeated-writes",
+    section: "docs/reference/guarantees.md#late-and-repeated-writes",
     accepts: "the same as without an issue time",
   },
   "clock jumps forward": {
@@ -51,11 +51,11 @@ export const EXCUSES = {
     accepts: "a 503 for a new key without sequence or issue time, in the chaos tests",
   },
   "receipts from a clock that was ahead": {
-    section: "docs/reference/atomic.md#expiry",
+    section: "docs/reference/guarantees.md#expiry",
     accepts: "a 503 `overloaded` after healing, in worlds whose ledgers hold only a few receipts",
   },
   "undetectable loss, atomic key or counter": {
-    section: "docs/reference/atomic.md#lost-data",
+    section: "docs/reference/guarantees.md#lost-data",
     accepts:
       "any result of an atomic key until all its owners hold one value of a new term (with transactions, any later result), and a stale total of a counter",
   },
@@ -68,12 +68,12 @@ export const EXCUSES = {
     accepts: "a key that steps back, a mark that lacks a write, and a reset",
   },
   "plain retry executed again": {
-    section: "docs/guides/conditional-writes.md#retry-a-write-safely",
+    section: "docs/guides/consistency.md#retry-a-write-safely",
     accepts:
       "a second copy of the write, with a TTL of its own, from a node that had not seen the first",
   },
   "forward under way": {
-    section: "docs/guides/consistency.md#when-a-node-or-a-link-is-silent",
+    section: "docs/reference/guarantees.md#when-a-node-or-a-link-is-silent",
     accepts: "such a put that is late or fails, in the check of latency",
   },
   "sloppy condition": {
@@ -81,7 +81,7 @@ export const EXCUSES = {
     accepts: "a condition that misses a write, if its read may have counted a fallback",
   },
   "list below quorum": {
-    section: "docs/guides/consistency.md#lists",
+    section: "docs/reference/guarantees.md#lists",
     accepts: "a list that misses a write which some owner may lack",
   },
   "sloppy write in a backup": {
@@ -93,7 +93,7 @@ export const EXCUSES = {
     accepts: "a list or backup with the value of a transaction on one key that did not commit",
   },
   "session on a single node": {
-    section: "docs/guides/sessions.md#limits",
+    section: "docs/reference/guarantees.md#sessions",
     accepts: "a read that misses what its session had seen",
   },
   "cursor on a single node": {
@@ -101,7 +101,7 @@ export const EXCUSES = {
     accepts: "a 422 for the next page of a list",
   },
   "majority of the copies lost": {
-    section: "docs/reference/atomic.md#lost-data",
+    section: "docs/reference/guarantees.md#lost-data",
     accepts: "only a minority of a key's copies is damaged, and never the last one of a write",
     isAvoided: true,
   },

@@ -10,6 +10,7 @@ const ROOT = resolve(import.meta.dirname, "../../..");
 const MANIFEST = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
 const NODE_TYPES: string = MANIFEST.devDependencies["@types/node"];
 const GUIDE = readFileSync(join(ROOT, "docs/guides/testing.md"), "utf8");
+const REFERENCE = readFileSync(join(ROOT, "docs/reference/testing.md"), "utf8");
 const BLOCKS = [...GUIDE.matchAll(/^```js\n([\s\S]*?)^```$/gm)].map(([, text = ""]) => text);
 const APPLICATION = BLOCKS.filter((block) => block.startsWith("// shop.js\n")).join("");
 const TEST_FILE = BLOCKS.filter((block) => block !== APPLICATION).join("\n");
@@ -126,7 +127,7 @@ function expectPasses(command: string, cwd: string, passed: RegExp, count: numbe
 /** REQUIRES: `folder` has `RUNNER_PACKAGES` installed. */
 export function expectGuideToPass(runner: Runner, folder: string): void {
   expect(TESTS.length).toBeGreaterThan(10);
-  expect(GUIDE).toContain(runner.useFakeTimers);
+  expect(REFERENCE).toContain(runner.useFakeTimers);
   const at = join(folder, runner.name.replace(/\W/, "-"));
   mkdirSync(at);
   const type = runner.isCommonJs ? "commonjs" : "module";

@@ -1,4 +1,4 @@
-/** The limit "Clocks that were ahead can block undated writes" of docs/reference/atomic.md#expiry. */
+/** The case "receipts were made while the clocks were ahead" of docs/reference/guarantees.md#expiry. */
 import { RECEIPTS_MAX } from "../../../src/core/base/limits.ts";
 import type { ExcuseName } from "../excuses.ts";
 import type { World } from "../world.ts";

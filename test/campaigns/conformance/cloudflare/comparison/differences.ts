@@ -1,4 +1,4 @@
-/** The accepted differences from Miniflare. docs/guides/cloudflare.md tells users about them. */
+/** The accepted differences from Miniflare. docs/reference/cloudflare.md tells users about them. */
 import { isDeepStrictEqual } from "node:util";
 import { AFTER_BOM } from "./generate.ts";
 import { type Operation, type Outcome, PAGES_MAX, type Page } from "./perform.ts";
