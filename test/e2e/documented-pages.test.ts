@@ -214,8 +214,10 @@ const MANY_PROGRAMS = [
   "docs/guides/adapters.md",
   "docs/guides/atomic.md",
   "docs/guides/client.md",
+  "docs/guides/other-stores.md",
   "docs/guides/transactions.md",
   "docs/guides/watch.md",
+  "docs/reference/client.md",
 ];
 
 /** Gives an embedded node its own cluster. In the shared one, it would remain as a member that is down. */

@@ -36,9 +36,12 @@ const PROGRAMS = new Map([
   ...programsOf("docs/guides/platforms.md"),
   ...programsOf("docs/guides/watch.md"),
   ...programsOf("docs/guides/transactions.md"),
+  ...programsOf("docs/guides/other-stores.md"),
 ]);
-/** The examples of this page build on each other, so they run as one program. */
-const MANUAL = [...programsOf("docs/guides/client.md").values()].join("\n");
+/** The examples of these pages build on each other, so they run as one program. */
+const MANUAL = ["docs/guides/client.md", "docs/reference/client.md"]
+  .flatMap((page) => [...programsOf(page).values()])
+  .join("\n");
 const ATOMIC = [...programsOf("docs/guides/atomic.md").values()].join("\n");
 
 const directory = mkdtempSync(join(tmpdir(), "gyre-programs-"));
@@ -245,7 +248,7 @@ describe("the guide to transactions", () => {
     const ported = [counted.filter(Boolean).length, await client.getJson("scores/7")];
     expect(ported).toEqual([2, 2]);
 
-    const guide = readFileSync(join(ROOT, "docs/guides/transactions.md"), "utf8");
+    const guide = readFileSync(join(ROOT, "docs/guides/other-stores.md"), "utf8");
     const program = `const kv = await Deno.openKv(":memory:");
       ${/^```javascript\n([\s\S]*?)^```$/m.exec(guide)?.[1]}
       await kv.set(["posts", "7"], { score: 0 });
@@ -360,7 +363,7 @@ describe("an application that is a node itself", () => {
 });
 
 test("the examples of the client's manual run one after the other", () => {
-  const recipe = [...programsOf("docs/guides/client.md").values()].find((text) =>
+  const recipe = [...programsOf("docs/reference/client.md").values()].find((text) =>
     text.includes("`copy:"),
   );
   const program = `${MANUAL}
@@ -372,7 +375,7 @@ test("the examples of the client's manual run one after the other", () => {
       (item) => [item.text(), item.contentType, item.metadata, item.expires]);
     deepEqual(await contents("copy:cart:"), await contents("cart:"));`;
   const said = execFileSync(join(PINNED, "node"), [build("manual", program)], { encoding: "utf8" });
-  expect(said).toBe("cart:7 18\nkeep the first\n[ 'milk', 'tea' ]\nonly 5 left\n");
+  expect(said).toBe("cart:7 18\nonly 5 left\nkeep the first\n[ 'milk', 'tea' ]\n");
 });
 
 test("the examples of the guide to atomic keys run one after the other", () => {

@@ -60,10 +60,10 @@ export interface ClientOptions {
    * travel as batches where they can. Default: 240, or fewer with over two endpoints. `Infinity` sets no bound.
    */
   readonly connections?: number | undefined;
-  /** Pass `coalesce` of `gyre/client/coalesce` to send the gets, puts and deletes of one tick as one batch. */
+  /** Pass `coalesce` of `gyre-client/coalesce` to send the gets, puts and deletes of one tick as one batch. */
   readonly coalesce?: Coalescer | false | undefined;
   /**
-   * Pass `routing` of `gyre/client/routing` to send each key to a nearby node that owns it. Only nodes with the host
+   * Pass `routing` of `gyre-client/routing` to send each key to a nearby node that owns it. Only nodes with the host
    * and scheme of one of the `endpoints` are used.
    */
   readonly routing?: Routing | false | undefined;
