@@ -89,7 +89,7 @@ export const EXCUSES = {
     accepts: "a backup without a sloppy write that is on fewer nodes than a quorum",
   },
   "lost commit of one key": {
-    section: "docs/guides/transactions.md#what-is-not-promised",
+    section: "docs/reference/guarantees.md#transactions",
     accepts: "a list or backup with the value of a transaction on one key that did not commit",
   },
   "session on a single node": {
@@ -106,7 +106,7 @@ export const EXCUSES = {
     isAvoided: true,
   },
   "rollback without synced commits": {
-    section: "docs/operations/running.md#durability",
+    section: "docs/reference/nodes.md#durability",
     accepts: "reaping worlds do not roll back machines with `durability=process`",
     isAvoided: true,
   },
