@@ -139,7 +139,7 @@ function sharedAddresses(examined: Examined): Finding | null {
     severity: "warning",
     problem: `Nodes without --machine seem to share a host: ${some(hosts)}. Each counts as a failure of its own, so one disk may hold every copy of an acknowledged write`,
     advice:
-      "Restart them one by one with the name of their machine in --machine, as in docs/operations/rebalancing.md. If they only share an address, give each its own --host-name instead. Then:",
+      "Restart them one by one with the name of their machine in --machine, as in docs/operations/rebalancing.md#label-the-machines. If they only share an address, give each its own --host-name instead. Then:",
     command: examined.commandLine("cluster plan"),
   };
 }

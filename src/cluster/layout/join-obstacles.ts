@@ -10,7 +10,7 @@ export function majorityObstacle({ voters }: LayoutDocument, absence: Absence): 
   if (2 * absent.length < voters.length) return null;
   return (
     `No majority of the voters is up. Start these, or mend the network to them: ${absent.join(", ")}. ` +
-    'If their disks are lost, see "When most voters are gone" in docs/operations/rebalancing.md'
+    "If their disks are lost, see docs/operations/troubleshooting.md#when-most-voters-are-gone"
   );
 }
 
