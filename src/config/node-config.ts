@@ -51,6 +51,8 @@ export interface NodeConfig extends ClusterConfig {
   readonly changesRingKeys?: number;
   /** Replaces the rows that a list first asks of each node, so that few keys need continuations. 1 or more. */
   readonly listQuotaRows?: number;
+  /** Replaces DEAD_RUN_ROWS_MIN, so that scans skip runs among few keys. 1 or more. */
+  readonly deadRunRows?: number;
   /** Lowers RUN_ROWS_MAX, so that few keys need several pages. */
   readonly runRows?: number;
   /** Which atomic keys get folded writes; `cold` by default. The simulator has few keys, which are seldom cold. */

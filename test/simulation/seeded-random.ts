@@ -47,6 +47,7 @@ const SALTS = {
   "slow disks": 0xd807aa99,
   "options of partition keys": 0x550c7dc3,
   "quotas of lists": 0x72be5d75,
+  "runs of dead rows": 0x5d1a7b39,
   "ranges of lists": 0x80deb1ff,
   "narrow lists after healing": 0x9bdc06a7,
   "options of gray faults": 0xc19bf175,

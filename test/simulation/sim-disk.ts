@@ -75,6 +75,7 @@ export class SimDisk {
   onSynced: (commits: number) => void = () => undefined;
 
   readonly #rows = new SimRows();
+  readonly #intactHeads = new WeakMap<DiskRow, Uint8Array>();
   readonly #side = new SimSideTables();
   readonly #restored = new SimRestored();
   #meta = new Map<string, Uint8Array>();
@@ -145,6 +146,7 @@ export class SimDisk {
     const index = bytes.length - 1 - (at % bytes.length);
     bytes[index] = (bytes[index] ?? 0) ^ 0x40;
     const damaged = { ...row, [name]: bytes };
+    this.#intactHeads.set(damaged, this.intactHeadOf(row));
     this.#rows.damage(damaged);
     for (const { rows } of this.#earlier) {
       (rows as Map<string, DiskRow>).set(rowId(namespace, key), damaged);
@@ -152,6 +154,11 @@ export class SimDisk {
     // Bit rot affects old data, so treat everything as synced.
     this.#unsynced = [];
     return true;
+  }
+
+  /** The head as it was written, before any rot. */
+  intactHeadOf(row: DiskRow): Uint8Array {
+    return this.#intactHeads.get(row) ?? row.head;
   }
 
   /** Flips one bit in the row's head. */

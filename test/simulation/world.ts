@@ -471,6 +471,7 @@ export class World {
       foldedKeys: options.kinds?.foldedKeys ?? "cold",
       runRows: 1 + (options.seed % 3),
       ...(options.listQuotaRows && { listQuotaRows: options.listQuotaRows }),
+      ...(options.deadRunRows && { deadRunRows: options.deadRunRows }),
       ...(options.syncs?.batchRecords && { batchRecordsMax: options.syncs.batchRecords }),
       ...(options.hintAgeMs > 0 ? { hintAgeMs: options.hintAgeMs } : {}),
     };

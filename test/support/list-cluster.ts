@@ -3,6 +3,8 @@ import { keyAfter, utf8Decode, utf8Encode } from "../../src/core/base/bytes.ts";
 import { partitionOf } from "../../src/core/base/key.ts";
 import { successorOfPrefix } from "../../src/core/base/key-range.ts";
 import { bytesOfValue } from "../../src/core/records/large-value.ts";
+import type { CausalRecord } from "../../src/core/records/version.ts";
+import { DeadRuns } from "../../src/replication/replica/dead-runs.ts";
 import type { Failure, ListRequest } from "../../src/replication/replica/requests.ts";
 import { dotOf, siblingOf } from "./arbitraries.ts";
 import { type FakeNode, ReplicationCluster } from "./replication-cluster.ts";
@@ -43,14 +45,27 @@ export class ListCluster extends ReplicationCluster {
 
   /** A higher `version` supersedes a lower one. The value is the name and the version. */
   place(name: string, isLive = true, nodes = this.ownersOf(name), version = 1): void {
-    const key = this.key(name);
     const dot = dotOf(1, 0, version);
     const value = utf8Encode(isLive ? `${name} ${version}` : "");
     const valueHash = this.node(0).replication.env.hasher.hash64(value);
     const content = { value, valueBytes: value.length, valueHash, ...(!isLive && DELETED) };
     const record = { context: [dot], siblings: [siblingOf(dot, content)] };
-    for (const { store } of nodes)
+    this.placeRecord(name, record, nodes);
+  }
+
+  placeRecord(name: string, record: CausalRecord, nodes = this.ownersOf(name)): void {
+    const key = this.key(name);
+    for (const { store, replication } of nodes) {
       store.rows.set(key.id, { key, record, minted: null, sequence: 0 });
+      replication.deadRuns.exclude(key);
+    }
+  }
+
+  /** Every node remembers runs of this many dead rows, and at most `runsMax` of them. */
+  forceDeadRuns(rows: number, runsMax?: number): void {
+    for (const { replication, store } of this.nodes) {
+      Object.assign(replication, { deadRuns: new DeadRuns(store, rows, runsMax) });
+    }
   }
 
   forceQuota(listQuotaRows: number): void {

@@ -1,5 +1,6 @@
 /** The keys that a question for changes is about, in a form that is cheap to compare. */
 import { byteString, bytesFromByteString } from "../../core/base/bytes.ts";
+import { bisect } from "../../core/collections/bisect.ts";
 import type { RowName } from "../../storage/contract/record-store.ts";
 import type { ChangesQuestion } from "./changes-message.ts";
 import { merged } from "./subscriptions.ts";
@@ -45,15 +46,4 @@ export function spansOf({ ranges, afterKey }: ChangesQuestion): Span[] {
 export function isInSpans(spans: readonly Span[], key: SortKey): boolean {
   const span = spans[bisect(spans, ({ end }) => end <= key)];
   return span !== undefined && span.start <= key;
-}
-
-/** The index of the first item that is not before the place sought. */
-export function bisect<T>(sorted: readonly T[], isBefore: (item: T) => boolean): number {
-  let low = 0;
-  for (let high = sorted.length; low < high;) {
-    const middle = (low + high) >>> 1;
-    if (isBefore(sorted[middle] as T)) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }

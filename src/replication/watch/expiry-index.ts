@@ -1,18 +1,11 @@
 /** A source's next expiries in one range, from one scan and the later writes (rule 25 of docs/internals/watch.md). */
+import { bisect } from "../../core/collections/bisect.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
 import type { RowName } from "../../storage/contract/record-store.ts";
 import { keyOf } from "../replica/rows.ts";
 import type { ChangesQuestion } from "./changes-message.ts";
 import { type Deps, expiriesOf, PageRows } from "./changes-rows.ts";
-import {
-  bisect,
-  isInSpans,
-  nameOf,
-  type SortKey,
-  type Span,
-  sortKeyOf,
-  spansOf,
-} from "./changes-spans.ts";
+import { isInSpans, nameOf, type SortKey, type Span, sortKeyOf, spansOf } from "./changes-spans.ts";
 
 const NONE = Number.POSITIVE_INFINITY;
 /** One question removes at most this many entries of overwritten values. A further one costs a needless pass. */

@@ -1,13 +1,19 @@
 /**
  * An owner's scan response must list all its rows. An unreadable row is listed without a head, or the list would treat
- * the key as absent. Whether a client notices depends on which owners were read, so every response of an owner with
- * such a row is checked against its disk.
+ * the key as absent. It may leave out a row only in a gap that it declares, and only if the row is durable, settled and
+ * dead at the asker's time. Whether a client notices depends on which owners were read, so every response of an owner
+ * that may have such rows is checked against its disk.
  */
 import { MESSAGES_PATH } from "../../../src/cluster/peers/auth/peer-auth.ts";
 import type { WireFields } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import { decodeRequest, decodeResponse } from "../../../src/cluster/peers/wire/peer-codec.ts";
 import { compareBytes, equalBytes } from "../../../src/core/base/bytes.ts";
 import { LIST_LIMIT_MAX } from "../../../src/core/base/limits.ts";
+import { isPending } from "../../../src/core/intents/pending-rows.ts";
+import { dataOf } from "../../../src/core/records/atomic-columns.ts";
+import { sumOf } from "../../../src/core/records/counter.ts";
+import { liveSiblings } from "../../../src/core/records/record.ts";
+import { decodeHead } from "../../../src/core/records/record-codec.ts";
 import type { PeerRequest, PeerResponse } from "../../../src/env/transport.ts";
 import {
   decodeScanResponse,
@@ -18,6 +24,7 @@ import {
 import { MESSAGES } from "../../support/peer-messages.ts";
 import type { KeyState } from "../key-state.ts";
 import type { Ledger } from "../ledger.ts";
+import type { SimOptions } from "../options.ts";
 import type { SimNode } from "../sim-node.ts";
 import type { Report } from "./report.ts";
 
@@ -32,6 +39,7 @@ interface TakenScan {
 export function takeScans(
   world: {
     readonly ledger: Ledger;
+    readonly options: Pick<SimOptions, "deadRunRows">;
     readonly node: (index: number) => SimNode;
     readonly violate: Report;
   },
@@ -41,7 +49,8 @@ export function takeScans(
   const { keys, rotten } = world.ledger;
   const all = [...keys.values()];
   const hasRotten = all.some((key) => rotten.has(`${index}/${key.name}`));
-  if (!hasRotten || path !== MESSAGES_PATH) return () => undefined;
+  const maySkip = world.options.deadRunRows !== undefined;
+  if (!(hasRotten || maySkip) || path !== MESSAGES_PATH) return () => undefined;
   const node = world.node(index);
   const taken = takenScans(node, all, asked);
   return ({ status, body }) => {
@@ -88,8 +97,25 @@ function leftOut(
     return [...rows]
       .filter(([key, sequence]) => node.rowOf(key)?.sequence === sequence)
       .map(([key]) => key)
-      .filter((key) => speaksOf(told, scan, key.bytes) && !names(told, key.bytes));
+      .filter((key) => speaksOf(told, scan, key.bytes) && !names(told, key.bytes))
+      .filter((key) => !(isInGap(told, scan, key.bytes) && isSkippable(node, key, scan)));
   });
+}
+
+function isInGap({ rows, gaps }: ScanResponse, { reverse }: ScanMessage, key: Uint8Array): boolean {
+  const before = rows.filter((row) => compareBytes(row.key, key) < 0 !== reverse);
+  return gaps?.has(before.length) === true;
+}
+
+/** Rot that the node has not read yet cannot change what it knows, so the row is judged as it was written. */
+function isSkippable(node: SimNode, key: KeyState, { deadAtMs }: ScanMessage): boolean {
+  const row = node.rowOf(key);
+  if (row === undefined || deadAtMs === undefined) return false;
+  if (node.durableRowOf(key)?.sequence !== row.sequence) return false;
+  const record = decodeHead(node.disk.intactHeadOf(row));
+  if (isPending(record)) return false;
+  if (key.kind === "counters") return sumOf(record, deadAtMs) === null;
+  return liveSiblings(dataOf(record), deadAtMs).length === 0;
 }
 
 function isBetween(key: Uint8Array, { start, end }: ScanMessage): boolean {

@@ -1,5 +1,5 @@
 /** Schedules about the continuations of lists, and about lists within a partition key. */
-import { rangeOfPrefix } from "../partition-keys.ts";
+import { ALL_NAMES, rangeOfPrefix } from "../partition-keys.ts";
 import { STRICT_READ } from "../terms.ts";
 import { A, B, C, D, type Schedule, WORKLOAD, Z } from "./schedule.ts";
 
@@ -29,6 +29,43 @@ export const LIST_SCHEDULES = [
         return false;
       });
       await stage.list(A);
+    },
+  },
+  {
+    // A has missed a delete that its peers leave out of their scans. Then the key returns, in the middle of their runs.
+    name: "lists-over-dead-runs",
+    owners: [A, B, C],
+    world: { workload: { ...WORKLOAD, keys: 3 }, deadRunRows: 1 },
+    async play(stage) {
+      const keys = [0, 1, 2].map((index) => stage.world.ledger.key(`key-${index}`));
+      const key = stage.world.ledger.key("key-1");
+      for (const one of keys) {
+        await stage.write([B, A, C], STRICT_READ, "put", { key: one });
+        await stage.write(one === key ? [B, C] : [B, A, C], STRICT_READ, "delete", { key: one });
+      }
+      const listAll = async (): Promise<void> => {
+        for (const node of [A, B, C]) await stage.list(node, { reverse: node === B });
+      };
+      await listAll();
+      await stage.write([B, C], STRICT_READ, "put", { key });
+      await listAll();
+    },
+  },
+  {
+    // A's scans are slow. The value is alive at their time, but has become part of a run when they arrive.
+    name: "lists-over-expired-runs",
+    owners: [A, B, C],
+    world: { deadRunRows: 1, requestTimeoutMs: 8_000 },
+    async play(stage) {
+      await stage.write([B, A, C], STRICT_READ, "put", { ttlSeconds: 1 });
+      for (const node of [A, B]) await stage.list(node);
+      const slow = stage.traffic.hold(({ kind, from }) => kind === "scan" && from === A);
+      const page = { key: stage.key, range: ALL_NAMES, reverse: false, limit: 8, level: null };
+      stage.workload.list(page, A);
+      await stage.allow(undefined, 1_500);
+      for (const node of [B, C]) await stage.list(node);
+      slow.lift();
+      await stage.allow();
     },
   },
   {

@@ -4,6 +4,8 @@ import type { Mutation } from "./mutation.ts";
 const GATHER = "src/replication/list/gather-scans.ts";
 const LIST = "src/replication/list/list.ts";
 const PAGE = "src/replication/list/list-page.ts";
+const ROWS = "src/replication/replica/dead-rows.ts";
+const RUNS = "src/replication/replica/dead-runs.ts";
 
 export const LIST_MUTATIONS: readonly Mutation[] = [
   {
@@ -63,5 +65,53 @@ export const LIST_MUTATIONS: readonly Mutation[] = [
     file: LIST,
     find: "policy: request.namespace.policy, partition,",
     replace: "policy: request.namespace.policy, partition: partition === null ? null : 0,",
+  },
+  {
+    name: "dead runs: a value counts although another owner has left out its delete",
+    schedule: "lists-over-dead-runs",
+    file: PAGE,
+    find: "if (isDisputed(merged, owners, holders, nowMs)) {",
+    replace: "if (false) {",
+  },
+  {
+    name: "dead runs: a scan does not declare the known run that it skips",
+    schedule: "lists-over-dead-runs",
+    file: ROWS,
+    find: "new Set(runs.length > 0 ? [0] : [])",
+    replace: "new Set()",
+  },
+  {
+    name: "dead runs: a write leaves its key in the run",
+    schedule: "lists-over-dead-runs",
+    file: RUNS,
+    find: "after === null || this.exclude(key)",
+    replace: "true",
+  },
+  {
+    name: "dead runs: a value that will expire counts as expired",
+    schedule: "lists-over-expired-runs",
+    file: ROWS,
+    find: "if (fromMs > 0 && fromMs > atMs - DEAD_RUN_EXPIRED_MIN_MS) return NEVER;",
+    replace: "",
+  },
+  {
+    name: "dead runs: a run holds for a coordinator whose clock is behind",
+    schedule: "lists-over-expired-runs",
+    file: RUNS,
+    find: "if (run.deadFromMs > atMs) {",
+    replace: "if (false) {",
+  },
+  {
+    name: "dead runs: a row with an intent is skipped",
+    profile: "transactions",
+    file: ROWS,
+    find: "(isPending(record) || awaitsBallot(record))",
+    replace: "awaitsBallot(record)",
+  },
+  {
+    name: "dead runs: an unreadable row is skipped",
+    file: ROWS,
+    find: 'if (row.state !== "record" || !r.store',
+    replace: 'if (row.state !== "record") return 0;\nif (!r.store',
   },
 ];

@@ -86,6 +86,8 @@ describe("a general list", () => {
   test("asks all nodes together, and with quotas, behind many deleted keys", async () => {
     const cluster = filled(12, []);
     for (const [i, name] of names.entries()) cluster.place(name, i >= 1_500);
+    // As if they lay in runs too short to be skipped.
+    cluster.forceDeadRuns(names.length);
     const listed = await cluster.list({ limit: 10, pagesMax: 1 });
     expect(listed).toMatchObject({ pages: [names.slice(1_500, 1_510)], scans: 3 * 8 });
     const limits = cluster.node(0).sent.map(({ fields }) => fields[5] as number);

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import * as fc from "fast-check";
 import { namespaceIdFor } from "../../../../src/core/base/partition-key.ts";
+import { dotOf, siblingOf } from "../../../support/arbitraries.ts";
 import { COUNTERS } from "../../../support/counter-requests.ts";
 import { ListCluster, threeRegions } from "../../../support/list-cluster.ts";
 import { RebalancingRing } from "../../../support/rebalancing-ring.ts";
@@ -24,6 +25,7 @@ const worlds = fc.record({
   reverse: fc.boolean(),
   wantsValues: fc.boolean(),
   limit: fc.constantFrom(1, 2, 5, 17, 1000),
+  runRows: fc.constantFrom(1, 3, 16),
   // One other node stops after it has responded to that many scans.
   victim: fc.nat(7),
   victimScans: fc.nat(4),
@@ -37,7 +39,11 @@ function clusterOf({ regions, hasPartitionKeys, phase, keys }: World): ListClust
   if (phase !== "stable") {
     const ring = new RebalancingRing(cluster);
     ring.begin([1, 2, 3].map((back) => regions.length - back));
-    if (phase === "switched") ring.switch();
+    if (phase === "switched") {
+      for (const { replication } of cluster.nodes)
+        replication.newShards.haveCopied(ring.document.version);
+      ring.switch();
+    }
     ring.adopt();
   }
   for (const { name, state, lagging, laggard, orphans } of keys) {
@@ -62,6 +68,7 @@ test("with quotas forced to 1, lists equal a plain model", async () => {
       const { keys, prefix, reverse, limit, fate, wantsValues } = world;
       const cluster = clusterOf(world);
       cluster.forceQuota(1);
+      cluster.forceDeadRuns(world.runRows);
       const victim = cluster.node(1 + (world.victim % (cluster.nodes.length - 1)));
       let scans = 0;
       cluster.drop = (_from, to) =>
@@ -84,6 +91,78 @@ test("with quotas forced to 1, lists equal a plain model", async () => {
   );
   expect(continuations).toBeGreaterThan(150);
   expect(carried).toBeGreaterThan(50);
+});
+
+const steps = fc.array(
+  fc.record({
+    writes: fc.array(
+      fc.record({
+        first: fc.nat(39),
+        count: fc.constantFrom(1, 1, 3, 25),
+        state: fc.constantFrom("live", "deleted", "deleted", "expiring"),
+        // An owner that misses the write, unless it is 3 or more.
+        laggard: fc.nat(8),
+      }),
+      { maxLength: 4 },
+    ),
+    waitsMs: fc.constantFrom(0, 0, 20_000),
+    at: fc.nat(2),
+    prefix: fc.constantFrom("", "", "1", "25"),
+    reverse: fc.boolean(),
+    limit: fc.constantFrom(1, 3, 1000),
+  }),
+  { minLength: 3, maxLength: 6 },
+);
+
+test("lists that skip dead runs equal a plain model, between any writes and expiries", async () => {
+  const sizes = fc.record({
+    nodes: fc.constantFrom(3, 6),
+    runRows: fc.constantFrom(1, 2, 5),
+    runsMax: fc.constantFrom(2, 1000),
+    quota: fc.constantFrom(1, 1000),
+  });
+  let runs = 0;
+  await fc.assert(
+    fc.property(sizes, steps, async ({ nodes, runRows, runsMax, quota }, all) => {
+      const cluster = new ListCluster(threeRegions(nodes));
+      cluster.forceDeadRuns(runRows, runsMax);
+      cluster.forceQuota(quota);
+      const liveUntilMs = new Map<string, number>();
+      const value = new Uint8Array(0);
+      const valueHash = cluster.node(0).replication.env.hasher.hash64(value);
+      const empty = { value, valueBytes: 0, valueHash };
+      let version = 0;
+      for (const { writes, waitsMs, at, prefix, reverse, limit } of all) {
+        for (const { first, count, state, laggard } of writes) {
+          const dot = dotOf(1, 0, ++version);
+          const expiresAtMs = state === "expiring" ? cluster.clock.wallMs() + 15_000 : 0;
+          const content = state === "deleted" ? { deleted: true, contentType: "" } : { expiresAtMs };
+          const siblings = [siblingOf(dot, { ...empty, ...content })];
+          for (let n = first; n < first + count; n++) {
+            const name = String(n).padStart(2, "0");
+            const owners = cluster.ownersOf(name).filter((_, i) => i !== laggard);
+            for (const { store } of owners) {
+              store.write(cluster.key(name), { context: [dot], siblings }, null);
+              store.commit();
+            }
+            liveUntilMs.set(name, state === "live" ? Number.POSITIVE_INFINITY : expiresAtMs);
+          }
+        }
+        await cluster.clock.run(cluster.clock.monotonicMs() + waitsMs);
+        const live = [...liveUntilMs].filter(([, untilMs]) => untilMs > cluster.clock.wallMs());
+        const names = live.map(([name]) => name).filter((name) => name.startsWith(prefix));
+        const listed = await cluster.list({ at: cluster.node(at), prefix, reverse, limit });
+        expect(listed.failure).toBeNull();
+        expect(listed.pages.flat()).toEqual(reverse ? names.sort().reverse() : names.sort());
+      }
+      for (const { replication } of cluster.nodes) {
+        expect(replication.deadRuns.size).toBeLessThanOrEqual(runsMax);
+        runs += replication.deadRuns.size;
+      }
+    }),
+    { numRuns: 100 },
+  );
+  expect(runs).toBeGreaterThan(100);
 });
 
 test.each([

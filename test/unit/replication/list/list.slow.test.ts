@@ -172,11 +172,11 @@ describe("list", () => {
       Array.from({ length: 20 }, (_, i) => siblingOf(dotOf(1, 0, i + 1), fat)),
     );
     const { store } = cluster.node(0);
-    const { scan } = store;
+    const { scanHeads } = store;
     const limits: number[] = [];
-    store.scan = (request) => {
+    store.scanHeads = (request) => {
       limits.push(request.limit);
-      return scan.call(store, request);
+      return scanHeads.call(store, request);
     };
     await list(cluster, 0, { limit: 1 });
     expect(limits[0]).toBe(1);
