@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { COMMITS } from "../../support/harness/versions.ts";
-import { type Counts, judge, type Work } from "./budget.ts";
+import { type Counts, judge, judgeCalls, type Work } from "./budget.ts";
 
 const ALLOWED: Work = {
   costs: { promises: 1_000, statements: 0 },
@@ -26,6 +26,20 @@ test("a failure names the functions that changed, the largest change first", () 
   const work = { ...ALLOWED, calls: { total: 1_200, functions: { kept: 5, added: 203 } } };
   const named = judge("put", ALLOWED, "1.0.0", work).lines.slice(-2);
   expect(named.map((line) => line.trim())).toEqual(["+203.00  added", "-3.00  gone"]);
+});
+
+test("a call of the client fails if a count is off its budget, or if it has no budget or was not made", () => {
+  const counts = { requests: 1, scannedRows: 20 };
+  const allowed = { same: counts, more: counts, fewer: counts, gone: counts };
+  const measured = {
+    same: counts,
+    more: { ...counts, requests: 2 },
+    fewer: { ...counts, scannedRows: 19 },
+    added: counts,
+  };
+  const { lines, passed, failed } = judgeCalls(allowed, measured);
+  expect(lines.map((line) => line.split(" ")[1])).toEqual(["more", "fewer", "gone", "added"]);
+  expect([passed, failed]).toEqual([1, 4]);
 });
 
 test("the recorded calls are those of the last release", () => {

@@ -66,14 +66,36 @@ export function judge(name: string, allowed: Work, version: string, measured: Wo
       lines.push(`${name} ${what}: cannot be measured on this system`);
       continue;
     }
-    const isMet = Math.abs(count - budget) <= COST_TOLERANCE * budget;
-    report(isMet, `${what}: ${count} (budget ${budget}${change(budget, count)})`);
+    report(isWithin(budget, count), `${what}: ${count} (budget ${budget}${change(budget, count)})`);
   }
   if (failed > 0) {
     lines.push(`The calls of a ${name} that changed most since ${version}:`);
     lines.push(...largestChanges(allowed.calls.functions, calls.functions));
   }
   return { lines, passed, failed };
+}
+
+/** One check for each call of calls.ts. A call that only one side has fails too. */
+export function judgeCalls(
+  allowed: Readonly<Record<string, Counts>>,
+  measured: Readonly<Record<string, Counts>>,
+): Verdict {
+  const names = [...new Set([...Object.keys(allowed), ...Object.keys(measured)])];
+  const lines = names.flatMap((name) => {
+    const [budget = {}, counts = {}] = [allowed[name], measured[name]];
+    const changed = Object.keys({ ...budget, ...counts }).filter(
+      (what) => !isWithin(budget[what] ?? Number.NaN, counts[what] ?? Number.NaN),
+    );
+    const texts = changed.map(
+      (what) => `${what}: ${counts[what] ?? "none"} (budget ${budget[what] ?? "none"})`,
+    );
+    return texts.length === 0 ? [] : [`FAILED ${name} ${texts.join(", ")}`];
+  });
+  return { lines, passed: names.length - lines.length, failed: lines.length };
+}
+
+function isWithin(budget: number, count: number): boolean {
+  return Math.abs(count - budget) <= COST_TOLERANCE * budget;
 }
 
 function change(before: number, after: number): string {

@@ -1,7 +1,8 @@
 /**
  * The work budget: counts what a put and a get cost on three nodes (work-cluster.ts), and compares that with
  * budget.json, and the function calls with released-calls.json. The counts repeat exactly, however busy the machine is.
- * They miss native code and the socket adapters.
+ * They miss native code and the socket adapters. It also compares the requests and scanned rows of the client's other
+ * calls (calls.ts) with calls-budget.json.
  *
  *     npm run work [-- --update | --record-release | --supervised]
  *
@@ -15,12 +16,13 @@ import { join } from "node:path";
 import process from "node:process";
 import { promiseHooks } from "node:v8";
 import { readCommandLine } from "../../support/command-line.ts";
-import { type Calls, type Counts, judge, storedFormOf, type Work } from "./budget.ts";
+import { type Calls, type Counts, judge, judgeCalls, storedFormOf, type Work } from "./budget.ts";
 import type { Shape } from "./work-cluster.ts";
 
 /** Without the optimizing compilers nothing is inlined, so no count depends on when they finish. */
 const V8_FLAGS = ["--max-optimized-bytecode-size=0", "--no-maglev", "--no-flush-bytecode"];
 const BUDGET = new URL("budget.json", import.meta.url);
+const CALLS_BUDGET = new URL("calls-budget.json", import.meta.url);
 const RELEASED_CALLS = new URL("released-calls.json", import.meta.url);
 const MANIFEST = new URL("../../../package.json", import.meta.url);
 /** Where Linux counts the bytes that a process writes. */
@@ -100,7 +102,11 @@ async function takeCalls(inspector: Session): Promise<Record<string, number>> {
   return calls;
 }
 
-function report(measured: Measured, supervised: Measured | undefined): number {
+function report(
+  measured: Measured,
+  supervised: Measured | undefined,
+  calls: Record<string, Counts>,
+): number {
   const budget = readJson<ByRequest<Counts>>(BUDGET);
   const released = readJson<ReleasedCalls>(RELEASED_CALLS);
   const verdicts = (["put", "get"] as const).flatMap((name) => {
@@ -111,6 +117,7 @@ function report(measured: Measured, supervised: Measured | undefined): number {
     const { costs } = storedFormOf(measured[name]);
     return [alone, against(costs, `${name} with --cores 1`, supervised[name])];
   });
+  verdicts.push(judgeCalls(readJson(CALLS_BUDGET), calls));
   const sum = (what: "passed" | "failed"): number =>
     verdicts.reduce((total, verdict) => total + verdict[what], 0);
   for (const line of verdicts.flatMap(({ lines }) => lines)) console.log(line);
@@ -126,9 +133,13 @@ function report(measured: Measured, supervised: Measured | undefined): number {
 async function main(): Promise<number> {
   const { update, supervised, ...flags } = await readCommandLine({
     name: "npm run work --",
-    description: "Counts the work of a put and a get, and compares it with the budget",
+    description:
+      "Counts the work of a put, a get and the client's other calls, and compares it with the budget",
     options: {
-      update: { type: "flag", description: "Write the costs to test/campaigns/work/budget.json" },
+      update: {
+        type: "flag",
+        description: "Write the costs to the budgets in test/campaigns/work",
+      },
       "record-release": {
         type: "flag",
         description: "After a release: write its calls to test/campaigns/work/released-calls.json",
@@ -162,10 +173,11 @@ async function main(): Promise<number> {
       const { version } = readJson<{ version: string }>(MANIFEST);
       writeJson(RELEASED_CALLS, { version, put: put.calls, get: get.calls });
     }
-    return report(
-      measured,
-      supervised ? await measure(inspector, directory, { cores: 1 }) : undefined,
-    );
+    const machines = supervised ? await measure(inspector, directory, { cores: 1 }) : undefined;
+    await inspector.post("Profiler.stopPreciseCoverage");
+    const calls = await (await import("./calls.ts")).countCalls(join(directory, "calls"));
+    if (update) writeJson(CALLS_BUDGET, calls);
+    return report(measured, machines, calls);
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }

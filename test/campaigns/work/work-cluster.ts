@@ -110,20 +110,40 @@ export class WorkCluster {
   readonly world: ClientWorld = {
     fetch: async (url, { method, headers, body }) => {
       const { origin, host } = new URL(url);
-      const wireBody = body as Uint8Array | undefined;
+      const wireBody =
+        typeof body === "string"
+          ? Buffer.from(body)
+          : (body as Uint8Array<ArrayBuffer> | undefined);
       const length = wireBody && { "content-length": `${wireBody.length}` };
       const wireHeaders = { host, ...Object.fromEntries(new Headers(headers)), ...length };
       const info = { rawTarget: url.slice(origin.length), wireHeaders, wireBody, isGone };
       return await (this.#listeners.get(origin) as GyreNode).fetch(
-        { method, url } as Request,
+        new Request(url, { method, headers: wireHeaders, body: wireBody } as RequestInit),
         info,
       );
     },
     nowMs: () => this.#clock.monotonicMs(),
+    wallMs: () => this.#clock.wallMs(),
     sleep: (delayMs) => new Promise((resolve) => this.#clock.at(delayMs, resolve)),
     timeout: () => new AbortController().signal,
     chance: () => 0.5,
   };
+
+  /** A metric without labels, summed over all nodes. @throws Error if one lacks it */
+  async sumOf(metric: string): Promise<number> {
+    let sum = 0;
+    for (const node of this.#nodes) {
+      const info = { rawTarget: "/metrics", wireHeaders: { host: HOST }, isGone };
+      const response = await node.fetch(
+        { method: "GET", url: `http://${HOST}/metrics` } as Request,
+        info,
+      );
+      const [, value] = new RegExp(`^${metric} (\\S+)`, "m").exec(await response.text()) ?? [];
+      if (value === undefined) throw new Error(`A node has no metric ${metric}`);
+      sum += Number(value);
+    }
+    return sum;
+  }
 
   /** Makes `total` calls from several callers, which think between them. @throws what a call throws */
   async call(
