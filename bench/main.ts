@@ -1,7 +1,6 @@
 /**
  * Measures the throughput of one node and of three. Each is compared with a bare Hono route, measured in the
  * same run with the same client, so that the ratio holds on a noisy machine. 64 connections, 100-byte values, fsync on.
- * The minimal store (least.ts) is measured too, as a point of comparison.
  *
  *     npm run bench -- throughput [--runtime node,bun] [--seconds 4] [--rounds 3] [--warmup 20] [--only single,cluster,million]
  */
@@ -47,7 +46,6 @@ const { seconds, rounds, warmup } = values;
 
 const KEYS = 10_000;
 const PORT = 7790;
-const LEAST_PORT = 7780;
 
 function load(
   options: Partial<LoadOptions> & Pick<LoadOptions, "ports" | "method">,
@@ -72,8 +70,7 @@ async function measure(
   goals: { readonly GET: number; readonly PUT: number },
 ): Promise<void> {
   const bare = bareServer(runtime, PORT);
-  const least = workspace.least(runtime, servers.length, LEAST_PORT);
-  const all = [bare, ...least, ...servers];
+  const all = [bare, ...servers];
   await Promise.all(all.map((server) => server.start()));
   try {
     // Every key exists before gets are measured.
@@ -83,32 +80,27 @@ async function measure(
       batchKeys: 1_000,
       batchesAtOnce: 1,
     });
-    await loadAndWatch(least, "PUT", warmup);
     for (const method of ["GET", "PUT"] as const) {
       // Warm up the JIT and the caches of all servers. Three nodes on two cores still spent a fifth of their time
       // compiling after 5 s, and a thirtieth after 25 s.
       await loadAndWatch([bare], method, warmup);
       await loadAndWatch(servers, method, warmup);
-      if (method === "GET") await loadAndWatch(least, method, warmup);
       const ratios: number[] = [];
-      const leastRatios: number[] = [];
       const rows: string[] = [];
       const cpu: string[] = [];
       for (let round = 0; round < rounds; round++) {
         const base = await loadAndWatch([bare], method);
         const ours = await loadAndWatch(servers, method);
-        const minimal = await loadAndWatch(least, method);
         ratios.push(ours.perSecond / base.perSecond);
-        leastRatios.push(minimal.perSecond / base.perSecond);
-        rows.push(`${ours.perSecond}/${minimal.perSecond}/${base.perSecond}`);
-        cpu.push(`${ours.cpuUs}/${minimal.cpuUs}/${base.cpuUs}`);
+        rows.push(`${ours.perSecond}/${base.perSecond}`);
+        cpu.push(`${ours.cpuUs}/${base.cpuUs}`);
         if (ours.failures > 0) rows.push(`(${ours.failures} failures)`);
       }
       const median = medianOf(ratios);
       const verdict = median >= goals[method] ? "ok" : "BELOW";
       console.log(
-        `${title}  ${method}  ratio ${median.toFixed(2)} (goal ${goals[method].toFixed(2)} ${verdict}, least store ${medianOf(leastRatios).toFixed(2)})  ` +
-          `requests/s ours/least/bare: ${rows.join("  ")}  CPU us/request: ${cpu.join("  ")}`,
+        `${title}  ${method}  ratio ${median.toFixed(2)} (goal ${goals[method].toFixed(2)} ${verdict})  ` +
+          `requests/s ours/bare: ${rows.join("  ")}  CPU us/request: ${cpu.join("  ")}`,
       );
     }
   } finally {

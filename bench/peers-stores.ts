@@ -19,7 +19,6 @@ export interface Store {
   /** Request path. `{n}` is the key's number. */
   readonly path: string;
   readonly servers: readonly Server[];
-  readonly isForSmallValues?: true;
   /** The ports to ask now, if not those of all servers. */
   choosePorts?(): Promise<number[]>;
   /** One-time setup after all servers are ready. */
@@ -114,16 +113,6 @@ export function released(
   const how = { logLevel: "error", ...program };
   const servers = workspace.cluster(runtime, `released-${runtime}`, port, how);
   return { ...OURS, title: `Gyre ${commit} on ${RUNTIME_NAMES[runtime]}`, servers };
-}
-
-/** The minimal store (least.ts), as a point of comparison. Runs on Bun, where it is faster. */
-export function least(workspace: Workspace, port: number): Store {
-  return {
-    ...OURS,
-    title: "the least store on Bun",
-    isForSmallValues: true,
-    servers: workspace.least("bun", COPIES, port),
-  };
 }
 
 /** Default settings: writes are fsynced on a majority, and gets are linearizable. */

@@ -42,7 +42,6 @@ import {
   etcd,
   findProgram,
   gyre,
-  least,
   nats,
   released,
   type Store,
@@ -58,10 +57,10 @@ const values = await readCommandLine({
   options: {
     stores: {
       type: "choices",
-      of: ["node", "bun", "unsynced", "released", "least", "etcd", "nats"],
+      of: ["node", "bun", "unsynced", "released", "etcd", "nats"],
       default: "node,bun,etcd,nats",
       description:
-        "node and bun: Gyre on that runtime; unsynced: --durability process; released: --commit, on the same runtimes; least: bench/least.ts",
+        "node and bun: Gyre on that runtime; unsynced: --durability process; released: --commit, on the same runtimes",
     },
     commit: {
       type: "text",
@@ -133,7 +132,6 @@ async function storesOf(workspace: Workspace): Promise<Store[]> {
       found.push(released(workspace, "node", port + 5, values.commit));
     if (stores.includes("bun")) found.push(released(workspace, "bun", port + 115, values.commit));
   }
-  if (stores.includes("least")) found.push(least(workspace, port + 15));
   if (etcdPath !== null) {
     const options = { "quota-backend-bytes": 8 * 2 ** 30 };
     found.push(await etcd(workspace, etcdPath, port + 20, { options }));
@@ -319,10 +317,7 @@ try {
     await store.prepare?.();
     await load(store, "PUT", { isFill: true });
   }
-  const takeLong = stores.filter(
-    ({ wire, isForSmallValues }) =>
-      wire === "etcd" || (wire === "http" && isForSmallValues !== true),
-  );
+  const takeLong = stores.filter(({ wire }) => wire === "etcd" || wire === "http");
   for (const size of values.sizes) {
     if (size === "100") {
       await measure(stores, variants, "GET");

@@ -271,13 +271,15 @@ export class Workspace {
     folders.add(this.path);
   }
 
-  /** A cluster of minimal stores (least.ts) that replicate to each other. */
-  least(runtime: Runtime, nodes: number, port: number): Server[] {
-    const ports = Array.from({ length: nodes }, (_, i) => port + i);
+  /** Three nodes of floor.ts, on the ports that a cluster would have. */
+  floor(port: number): Server[] {
+    const ports = REGIONS.map((_, i) => port + i);
     return ports.map((own) => {
-      const others = ports.filter((other) => other !== own).join(",");
-      const args = [`${ROOT}bench/least.ts`, String(own), this.path, others];
-      return onRuntime(runtime, own, args, "/readyz");
+      const peerPorts = [own, ...ports.filter((other) => other !== own)].map(
+        (at) => at + PEER_PORT,
+      );
+      const args = [`${ROOT}bench/floor.ts`, this.path, ...[own, ...peerPorts].map(String)];
+      return onRuntime("node", own, args, "/readyz");
     });
   }
 

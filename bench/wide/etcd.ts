@@ -5,7 +5,7 @@ import { freePortRange } from "../../test/support/harness/ports.ts";
 import { etcd } from "../peers-stores.ts";
 import { type Server, Workspace } from "../servers.ts";
 import { inSlices, KEYS, keyOf, VALUE } from "./calls.ts";
-import type { Meter } from "./meter.ts";
+import { cpuUsOf, type Meter } from "./meter.ts";
 
 interface Range {
   prefix(prefix: string): Range;
@@ -87,6 +87,6 @@ export class Etcd implements Meter {
   }
 
   cpuUs(): number {
-    return this.#servers.reduce((sum, server) => sum + 1000 * server.exactCpuMs(), 0);
+    return cpuUsOf(this.#servers);
   }
 }

@@ -15,7 +15,7 @@ import { freePortRange } from "../../test/support/harness/ports.ts";
 import { endWithThis, PEER_PORT, runLoad, type Server, Workspace } from "../servers.ts";
 import { loadOn } from "../usual.ts";
 import { KEYS, keyOf, repeat, SMALL, textOf } from "./calls.ts";
-import type { Counts, Meter } from "./meter.ts";
+import { type Counts, cpuUsOf, type Meter } from "./meter.ts";
 
 interface Modules {
   "client/client.ts": typeof import("../../src/client/client.ts");
@@ -33,6 +33,11 @@ type ClientOptions = Partial<Parameters<Modules["client/client.ts"]["createClien
 const TIMEOUT_MS = 120_000;
 const WARM_UP_SECONDS = 3;
 
+/** The first client port of three nodes. */
+export function freeClusterPort(): Promise<number> {
+  return freePortRange([0, 1, 2].flatMap((index) => [index, index + PEER_PORT]));
+}
+
 export class Gyre implements Meter {
   readonly version: string;
   /** Of the namespace `default`, through the first node. */
@@ -44,8 +49,7 @@ export class Gyre implements Meter {
 
   /** `root` has the version's `src`, `runtimes` and `bin`. */
   static async start(root: string): Promise<Gyre> {
-    const port = await freePortRange([0, 1, 2].flatMap((index) => [index, index + PEER_PORT]));
-    const gyre = new Gyre(root, port);
+    const gyre = new Gyre(root, await freeClusterPort());
     await Promise.all(gyre.#servers.map((server) => server.start()));
     await gyre.#warmUp();
     return gyre;
@@ -125,7 +129,7 @@ export class Gyre implements Meter {
   }
 
   cpuUs(): number {
-    return this.#servers.reduce((sum, server) => sum + 1000 * server.exactCpuMs(), 0);
+    return cpuUsOf(this.#servers);
   }
 
   async counts(): Promise<Counts> {

@@ -2,12 +2,12 @@
  * The processor time of every kind of call on three real nodes, beside etcd, Redis and a release. Linux only. Prints a
  * Markdown table, and fails if a call does or gives a wrong result.
  *
- *     npm run bench -- wide [--only get,queue-*] [--stores gyre,etcd,redis] [--released 0.8.0]
+ *     npm run bench -- wide [--only get,queue-*] [--stores gyre,etcd,redis,floor] [--released 0.8.0]
  *     npm run bench -- wide --only goals
  *
  * Times are microseconds of all threads of the servers and the client, less what the servers spend when idle. They are
  * for one call, or for one key in a row that ends in `/key`. Values have 100 bytes. etcd has three members, and Redis is
- * one server that syncs every write. A release runs with its own client and command.
+ * one server that syncs every write. The floor is ../floor.ts. A release runs with its own client and command.
  *
  * A row warms up, and raises its calls until a round takes `--round-ms` of processor time. Then the stores take turns, and
  * each figure is the median of the rounds. `--only goals` compares the rows of goals.ts with 0.8.0, in longer rounds.
@@ -25,9 +25,9 @@ import { row as print } from "../usual.ts";
 import { KEYS, keyOf, VALUE } from "./calls.ts";
 import { Etcd } from "./etcd.ts";
 import { GOALS, GOALS_RELEASE } from "./goals.ts";
-import { Gyre } from "./gyre.ts";
+import { freeClusterPort, Gyre } from "./gyre.ts";
 import { type Effort, type Entrant, type Figures, measure } from "./measure.ts";
-import { idleRateOf, type Meter } from "./meter.ts";
+import { cpuUsOf, idleRateOf, type Meter } from "./meter.ts";
 import type { Job, Row } from "./row.ts";
 import { ADAPTER_ROWS } from "./rows/adapters.ts";
 import { COMMAND_ROWS } from "./rows/commands.ts";
@@ -66,8 +66,8 @@ const flags = await readCommandLine({
     list: { type: "flag", description: "Only print the names of the rows" },
     stores: {
       type: "choices",
-      of: ["gyre", "etcd", "redis"],
-      default: "gyre,etcd,redis",
+      of: ["gyre", "etcd", "redis", "floor"],
+      default: "gyre,etcd,redis,floor",
       description: "Stores to measure",
     },
     released: {
@@ -130,6 +130,14 @@ async function redisStore(): Promise<Store> {
   return { title: "Redis", meter: { cpuUs }, jobOf: (row) => row.redis?.(client) };
 }
 
+async function floorStore(): Promise<Store> {
+  const servers = new Workspace().floor(await freeClusterPort());
+  await Promise.all(servers.map((server) => server.start()));
+  const ports = servers.map(({ port }) => port);
+  const meter = { cpuUs: () => cpuUsOf(servers) };
+  return { title: "the floor", meter, jobOf: (row) => row.floor?.(ports) };
+}
+
 /** Yields each row with its figures, in the order of the stores. */
 async function* measureAll(
   rows: readonly Row[],
@@ -164,12 +172,13 @@ function printHead(...columns: string[]): void {
 }
 
 async function printTable(rows: readonly Row[]): Promise<void> {
-  const wants = (name: "etcd" | "redis"): boolean =>
+  const wants = (name: "etcd" | "redis" | "floor"): boolean =>
     flags.stores.includes(name) && rows.some((row) => row[name] !== undefined);
   const { released } = flags;
   const others = [
     ...(wants("etcd") ? [await etcdStore()] : []),
     ...(wants("redis") ? [await redisStore()] : []),
+    ...(wants("floor") ? [await floorStore()] : []),
   ];
   const releases = released === undefined ? [] : [await releasedStore(released)];
   const stores = [await gyreStore(ROOT, "Gyre"), ...releases, ...others];

@@ -84,10 +84,10 @@ async function runRound(row: Row, entrant: Entrant, calls: number): Promise<Figu
   const { callers = 1 } = row;
   const first = serial;
   serial += calls;
-  if (job.prepare !== undefined) {
+  await job.beginRound?.();
+  if (job.prepare !== undefined)
     await repeat(calls, callers, async (index) => await job.prepare?.(first + index));
-    await pause(2 * TRAILING_MS);
-  }
+  await pause(TRAILING_MS);
   const before = (await meter.counts?.()) ?? NO_COUNTS;
   const [serversFromUs, fromMs, ownFromUs] = [await meter.cpuUs(), performance.now(), ownUs()];
   await repeat(calls, callers, (index, caller) => job.call(first + index, caller));
@@ -97,6 +97,7 @@ async function runRound(row: Row, entrant: Entrant, calls: number): Promise<Figu
   const idleUs = idleUsPerMs * (performance.now() - fromMs);
   const serversUs = Math.max(0, (await meter.cpuUs()) - serversFromUs - idleUs);
   const after = (await meter.counts?.()) ?? NO_COUNTS;
+  job.endRound?.();
   const units = calls * keysOf(row);
   return {
     totalUs: (serversUs + clientUs) / units,

@@ -1,5 +1,6 @@
 /** What can be read from the servers of a store. */
 import { setTimeout as pause } from "node:timers/promises";
+import type { Server } from "../servers.ts";
 import { median } from "../usual.ts";
 
 export interface Counts {
@@ -12,6 +13,10 @@ export interface Meter {
   /** Processor time of all their threads so far. */
   cpuUs(): number | Promise<number>;
   counts?(): Promise<Counts>;
+}
+
+export function cpuUsOf(servers: readonly Server[]): number {
+  return servers.reduce((sum, server) => sum + 1000 * server.exactCpuMs(), 0);
 }
 
 /** What the servers spend without requests. Takes 3 s, of which the first lets their compilers finish. */

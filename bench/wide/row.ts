@@ -9,6 +9,8 @@ export interface Job {
   call(serial: number, caller: number): Promise<unknown>;
   /** Runs for each call of a round, before the round. */
   prepare?(serial: number): Promise<unknown>;
+  beginRound?(): Promise<void>;
+  endRound?(): void;
   close?(): unknown;
 }
 
@@ -29,5 +31,7 @@ export interface Row {
   readonly since?: string;
   gyre(gyre: Gyre): Job | Promise<Job>;
   etcd?(etcd: Etcd): Job | Promise<Job>;
+  /** Gets the ports of floor.ts. */
+  floor?(ports: readonly number[]): Job | Promise<Job>;
   redis?(redis: Redis): Job | Promise<Job>;
 }

@@ -1,7 +1,7 @@
 /** The nodes under full load: 64 requests in flight over all three, from bare sockets unless a row says otherwise. */
 import { strict as assert } from "node:assert";
 import type { Asked } from "../../../test/support/wires.ts";
-import { connectionsTo } from "../../connections.ts";
+import { type Connection, connectionsTo } from "../../connections.ts";
 import { USUAL_KEYS } from "../../usual.ts";
 import { once, textOf, VALUE } from "../calls.ts";
 import { namespaceOf, write } from "../data.ts";
@@ -15,10 +15,14 @@ const TRIES = 5;
 
 const below = (count: number): number => Math.floor(Math.random() * count);
 
-async function onSockets(gyre: Gyre, next: (serial: number) => Asked): Promise<Job> {
-  const connections = connectionsTo(gyre.ports, FULL.callers, "http");
-  await Promise.all(connections.map((connection) => connection.start()));
+function onSockets(ports: readonly number[], next: (serial: number) => Asked): Job {
+  let connections: Connection[] = [];
   return {
+    // For each round, because a node closes those that stay idle during the turns of the other stores.
+    async beginRound() {
+      connections = connectionsTo(ports, FULL.callers, "http");
+      await Promise.all(connections.map((connection) => connection.start()));
+    },
     async call(serial, caller) {
       const asked = next(serial);
       const send = (): Promise<boolean> =>
@@ -26,33 +30,37 @@ async function onSockets(gyre: Gyre, next: (serial: number) => Asked): Promise<J
       for (let tries = 1; !(await send()); tries++)
         assert(tries < TRIES, `${asked.method} ${asked.path} has failed ${tries} times`);
     },
-    close() {
+    endRound() {
       for (const connection of connections) connection.stop();
     },
   };
 }
 
-/** A namespace with the usual keys. Returns the path of a random one. */
 const usualKeys = once(
   async (gyre: Gyre, name: string, kind: "plain" | "atomic" | "transactions") => {
     const keys = Array.from({ length: USUAL_KEYS }, (_, index) => `key-${index}`);
     await write(await namespaceOf(gyre, name, kind), keys);
-    return () => `/v1/kv/${name}/key-${below(USUAL_KEYS)}`;
   },
 );
 
-async function puts(
-  gyre: Gyre,
-  name: string,
-  kind: "plain" | "atomic",
-  bytes: number,
-): Promise<Job> {
-  const path = await usualKeys(gyre, name, kind);
-  return onSockets(gyre, (serial) => ({
+const anyPathIn = (namespace: string): string => `/v1/kv/${namespace}/key-${below(USUAL_KEYS)}`;
+
+function putRow(name: string, namespace: string, kind: "plain" | "atomic", bytes: number): Row {
+  const next = (serial: number): Asked => ({
     method: "PUT",
-    path: path(),
+    path: anyPathIn(namespace),
     body: `${serial}`.padEnd(bytes),
-  }));
+  });
+  return {
+    name,
+    ...FULL,
+    warmUps: 30_000,
+    async gyre(gyre) {
+      await usualKeys(gyre, namespace, kind);
+      return onSockets(gyre.ports, next);
+    },
+    ...(kind === "plain" && { floor: (ports) => onSockets(ports, next) }),
+  };
 }
 
 function pairOfPuts(): string {
@@ -63,33 +71,18 @@ function pairOfPuts(): string {
 }
 
 export const LOAD_ROWS: readonly Row[] = [
-  {
-    name: "load-put",
-    ...FULL,
-    warmUps: 30_000,
-    gyre: (gyre) => puts(gyre, "load", "plain", VALUE.length),
-  },
+  putRow("load-put", "load", "plain", VALUE.length),
   {
     name: "load-get",
     ...FULL,
     warmUps: 30_000,
     async gyre(gyre) {
-      const path = await usualKeys(gyre, "load", "plain");
-      return onSockets(gyre, () => ({ method: "GET", path: path(), body: "" }));
+      await usualKeys(gyre, "load", "plain");
+      return onSockets(gyre.ports, () => ({ method: "GET", path: anyPathIn("load"), body: "" }));
     },
   },
-  {
-    name: "load-put-4k",
-    ...FULL,
-    warmUps: 20_000,
-    gyre: (gyre) => puts(gyre, "load-4k", "plain", 4_096),
-  },
-  {
-    name: "load-atomic-put",
-    ...FULL,
-    warmUps: 25_000,
-    gyre: (gyre) => puts(gyre, "load-atomic", "atomic", VALUE.length),
-  },
+  putRow("load-put-4k", "load-4k", "plain", 4_096),
+  putRow("load-atomic-put", "load-atomic", "atomic", VALUE.length),
   {
     name: "load-atomic-client",
     ...FULL,
@@ -108,7 +101,7 @@ export const LOAD_ROWS: readonly Row[] = [
     async gyre(gyre) {
       await usualKeys(gyre, "load-atomic", "atomic");
       const path = "/v1/kv/load-atomic/hot";
-      return onSockets(gyre, (serial) => ({ method: "PUT", path, body: textOf(serial) }));
+      return onSockets(gyre.ports, (serial) => ({ method: "PUT", path, body: textOf(serial) }));
     },
   },
   {
@@ -126,7 +119,7 @@ export const LOAD_ROWS: readonly Row[] = [
     async gyre(gyre) {
       await usualKeys(gyre, "load-pairs", "transactions");
       const path = "/v1/transaction/load-pairs";
-      return onSockets(gyre, () => ({ method: "POST", path, body: pairOfPuts() }));
+      return onSockets(gyre.ports, () => ({ method: "POST", path, body: pairOfPuts() }));
     },
   },
 ];
