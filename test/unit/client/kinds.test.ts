@@ -176,6 +176,26 @@ claim("a client uses as many lanes as it has had concurrent writes", async () =>
   expect(await client.getText("lanes")).toBe("12");
 });
 
+claim("concurrent writes share a lane unless they share a key", async () => {
+  const client = cluster.client();
+  await Promise.all([
+    ...["x", "y", "z"].map((key) => client.add(`shared-${key}`)),
+    client.batch(["w", "y"].map((key) => ({ op: "add", key: `shared-${key}`, by: 1 }))),
+  ]);
+  const [x, y, z, batch] = idsOf(client).map(([lane]) => lane);
+  expect([y, z]).toEqual([x, x]);
+  expect(batch).not.toBe(x);
+  expect(await client.getText("shared-y")).toBe("2");
+});
+
+claim("a key that is busier than the shared lanes gets a lane for each write", async () => {
+  const client = cluster.client();
+  for (let round = 0; round < 2; round++)
+    await Promise.all(Array.from({ length: 12 }, () => client.add("crowded")));
+  expect(new Set(idsOf(client).map(([lane]) => lane)).size).toBe(12);
+  expect(await client.getText("crowded")).toBe("24");
+});
+
 claim("the caller's idempotency key and sequence hold across clients", async () => {
   const add = async (sequence: number) =>
     (await cluster.client(sequence).add("own", 1, { idempotencyKey: "job", sequence })).value;
