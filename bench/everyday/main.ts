@@ -22,7 +22,7 @@ import { prepareCalls, timeCall } from "./calls.ts";
 const REGIONS = ["eu", "us", "ap"];
 const GROUPS = ["request", "calls"] as const;
 const CALLERS = [1, 256];
-/** Before the next region's turn. An atomic key that was written within a second keeps its writer, in any region. */
+/** Before the next region's turn. An atomic key that was written within a second may keep its writer, in any region. */
 const PAUSE_MS = 1_500;
 const CASES = [
   { title: "a `local` limiter", limiter: "local", isMixed: false },

@@ -22,6 +22,16 @@ export class AtomicCluster extends ReplicationCluster {
     return all as [number, number, number];
   }
 
+  /** Gives the disks room, which a folded write needs, and tells each node the others' generations, as gossip would. */
+  makeHealthy(): this {
+    for (const { store, replication } of this.nodes) {
+      store.isTight = false;
+      for (const other of this.nodes)
+        replication.actors.learn(other.id, other.replication.actors.own);
+    }
+    return this;
+  }
+
   /** Starts a change of KEY, by default an add of 1. */
   begin(at: number, options: Partial<ChangeRequest> = {}): Promise<ChangeOutcome> {
     const { content: _, ...terms } = this.putRequest(KEY, "");

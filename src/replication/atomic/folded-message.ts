@@ -5,6 +5,7 @@ import { ballotOf, termOf } from "../../core/atomic/columns.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import type { NodeId } from "../../core/base/ids.ts";
 import { encodeBody } from "../../core/records/record-codec.ts";
+import type { CausalRecord } from "../../core/records/version.ts";
 import {
   type Addressed,
   decodeAck,
@@ -12,8 +13,9 @@ import {
   type OwnerCount,
 } from "../messages/data-messages.ts";
 import { dataMessage } from "../messages/declaration.ts";
-import { FOLD_OWNERS, type Premise } from "./folded-write.ts";
-import type { Proposal, Vote } from "./vote.ts";
+import type { Route } from "../routing/route.ts";
+import { confirmsPremise, FOLD_OWNERS, type Premise } from "./folded-write.ts";
+import { type CastVote, castOn, type Proposal, type Vote, type Voter } from "./vote.ts";
 import { decodeVote, encodeVote } from "./vote-message.ts";
 
 export interface FoldedMessage extends Addressed {
@@ -56,11 +58,37 @@ export function encodeFoldedMessage(message: FoldedMessage): WireFields {
 function decodeFoldedMessage(fields: WireFields, hasher: Hasher, from: NodeId): FoldedMessage {
   const { layoutVersion, key, record, head } = decodeWrite(hasher, fields, from);
   const ballot = readInt(fields, 5, "baseBallot", 0, Number.MAX_SAFE_INTEGER);
+  checkBaseBallot(ballot, record);
+  const generations = decodeAck(fields.slice(6), FOLD_OWNERS);
+  return { layoutVersion, key, proposal: { record, head }, premise: { ballot, generations } };
+}
+
+/** @throws PeerError refused `bad_message` */
+export function checkBaseBallot(ballot: number, record: CausalRecord): void {
   if (termOf(ballot) >= termOf(ballotOf(record))) {
     throw badField("baseBallot", "a ballot of an earlier term than the record's");
   }
-  const generations = decodeAck(fields.slice(6), FOLD_OWNERS);
-  return { layoutVersion, key, proposal: { record, head }, premise: { ballot, generations } };
+}
+
+/**
+ * A peer's step. A refusal stores nothing, not even the promise, so that it disturbs no rival.
+ * @throws PeerError refused `premise_failed`, DiskFullError
+ */
+export function acceptFolded(
+  r: Voter,
+  route: Route,
+  { key, proposal, premise }: Omit<FoldedMessage, "layoutVersion">,
+  from: NodeId,
+): CastVote {
+  // A commit that fails takes rows back, so it must not come between the check and the merge.
+  r.store.settle();
+  const stored = r.store.read(key);
+  const shown = castOn(r, key, route, stored, null).vote;
+  const term = termOf(ballotOf(proposal.record));
+  if (!confirmsPremise(r, route, shown, { from, term, premise }))
+    throw premiseFailed(shown.promise);
+  r.counters.replicaWrites++;
+  return castOn(r, key, route, stored, proposal);
 }
 
 const PREMISE_FAILED = "premise_failed";

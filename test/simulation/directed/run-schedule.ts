@@ -11,6 +11,7 @@ import { ATOMIC_SCHEDULES } from "./atomic.ts";
 import { BACKUP_SCHEDULES } from "./backups.ts";
 import { CHECKPOINT_SCHEDULES } from "./checkpoints.ts";
 import { CLOCK_SCHEDULES } from "./clocks.ts";
+import { CONVOY_SCHEDULES } from "./convoys.ts";
 import { COPYING_SCHEDULES } from "./copying.ts";
 import { DECIDING_SCHEDULES } from "./deciding.ts";
 import { FOLDED_SCHEDULES } from "./folded.ts";
@@ -59,6 +60,7 @@ export const SCHEDULES = [
   ...OVERLOAD_SCHEDULES,
   ...ATOMIC_SCHEDULES,
   ...FOLDED_SCHEDULES,
+  ...CONVOY_SCHEDULES,
   ...TRANSACTION_SCHEDULES,
   ...TIME_SCHEDULES,
   ...FREEING_SCHEDULES,

@@ -19,7 +19,7 @@ export async function hang(stage: Stage, index: number): Promise<void> {
   stage.world.node(index).heldSyncs = [];
 }
 
-function cutPower({ world }: Stage, index: number): void {
+export function cutPower({ world }: Stage, index: number): void {
   const node = world.node(index);
   if (node.disk.syncing === 0) throw new Error(`No commit of node ${index} waits for its fsync`);
   world.crash(index, node.disk.syncing);

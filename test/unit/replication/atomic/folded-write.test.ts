@@ -8,7 +8,7 @@ import {
 import { ATOMIC_COLD_MS } from "../../../../src/core/base/limits.ts";
 import { type ActiveLayout, compileLayout } from "../../../../src/core/layout/active-layout.ts";
 import type { CausalRecord } from "../../../../src/core/records/version.ts";
-import { promiseHere } from "../../../../src/replication/atomic/folded-write.ts";
+import { castPromise } from "../../../../src/replication/atomic/folded-write.ts";
 import { type Route, routeOf } from "../../../../src/replication/routing/route.ts";
 import { AtomicCluster, KEY } from "../../../support/atomic-cluster.ts";
 import { fillDisk } from "../../../support/replication-cluster.ts";
@@ -16,12 +16,16 @@ import { fillDisk } from "../../../support/replication-cluster.ts";
 const TWO_ROUNDS = "1 prepares, 1 writes";
 const NOT_DONE = { status: "quorum-not-reached", indeterminate: false };
 
-/** Its disks have room, which a folded write needs. */
-function healthy(...terms: ConstructorParameters<typeof AtomicCluster>): AtomicCluster {
-  const c = new AtomicCluster(...terms);
-  for (const { store } of c.nodes) store.isTight = false;
-  return c;
+function clusterOf(holdsClusterVersion: boolean) {
+  return (...[nodes, copies, options]: ConstructorParameters<typeof AtomicCluster>) =>
+    new AtomicCluster(nodes, copies, { ...options, holdsClusterVersion }).makeHealthy();
 }
+
+/** A lone job is a rider from cluster version 9 on, and otherwise has a proposer. */
+const WAYS = [
+  { fold: "convoy", held: "convoy", healthy: clusterOf(false) },
+  { fold: "foldedWrite", held: "vote", healthy: clusterOf(true) },
+];
 
 function rowAt(c: AtomicCluster, at: number): CausalRecord | null {
   return c.node(at).store.rows.get(c.key(KEY).id)?.record ?? null;
@@ -41,7 +45,7 @@ async function leaveSecondBehind(c: AtomicCluster): Promise<void> {
   c.drop = () => "deliver";
 }
 
-describe("one round", () => {
+describe.each(WAYS)("with $fold, one round", ({ fold, held, healthy }) => {
   test("writes a new key and a cold one at any owner, and leaves all owners with the same row", async () => {
     const c = healthy();
     for (const at of [...c.order, 0]) {
@@ -56,14 +60,14 @@ describe("one round", () => {
     const c = healthy();
     await c.change(0);
     expect(await c.costOf(() => c.change(0))).toBe("1 writes");
-    expect(kindsSentBy(c, 0)).toEqual(["foldedWrite", "foldedWrite", "vote", "vote"]);
+    expect(kindsSentBy(c, 0)).toEqual([fold, fold, held, held]);
   });
 
   test("is enough if one peer refuses, which then gets an ordinary write", async () => {
     for (const rebuilding of [1, 2]) {
       const c = healthy(3, 3, { rebuilding: [rebuilding] });
       expect(await c.costOf(() => c.change(0))).toBe("1 writes");
-      expect(kindsSentBy(c, 0)).toEqual(["foldedWrite", "foldedWrite", "vote"]);
+      expect(kindsSentBy(c, 0)).toEqual([fold, fold, "vote"]);
       expect(rowAt(c, rebuilding)).toEqual(rowAt(c, 0));
     }
   });
@@ -79,7 +83,7 @@ describe("one round", () => {
   });
 });
 
-describe("the two ordinary rounds are used", () => {
+describe.each(WAYS)("with $fold, the two ordinary rounds are used", ({ fold, healthy }) => {
   const troubles: Record<string, (c: AtomicCluster) => unknown> = {
     "a peer is down": (c) => c.down.add(c.node(1).id),
     "a peer is overdue": (c) => Object.assign(c.node(0).replication.peerTimes, OVERDUE),
@@ -116,7 +120,7 @@ describe("the two ordinary rounds are used", () => {
     const c = healthy();
     c.node(0).store.autoCommit = false;
     expect(await c.change(0)).toMatchObject({ status: "added", value: 1 });
-    expect(kindsSentBy(c, 0)).not.toContain("foldedWrite");
+    expect(kindsSentBy(c, 0)).not.toContain(fold);
   });
 
   test("if the layout changes while the promise is synced", async () => {
@@ -131,18 +135,18 @@ describe("the two ordinary rounds are used", () => {
     store.autoCommit = true;
     store.commit();
     expect(await c.settle(added)).toMatchObject({ status: "added", value: 1 });
-    expect(kindsSentBy(c, 0)).not.toContain("foldedWrite");
+    expect(kindsSentBy(c, 0)).not.toContain(fold);
   });
 });
 
-describe("a folded write that both peers refuse", () => {
+describe.each(WAYS)("with $fold, a folded write that both peers refuse", ({ fold, healthy }) => {
   test("is repeated from their row, so a condition is not judged by the local one", async () => {
     const c = healthy();
     const [, second] = c.order;
     await leaveSecondBehind(c);
     const change = { op: "add", by: -2, min: 0, max: null, expiresAtMs: 0 } as const;
     expect(await c.change(second, { change })).toMatchObject({ status: "added", value: 0 });
-    expect(kindsSentBy(c, second)).toEqual(["foldedWrite", "foldedWrite", "vote", "vote", "vote"]);
+    expect(kindsSentBy(c, second)).toEqual([fold, fold, "vote", "vote", "vote"]);
   });
 
   test("leaves nothing at the peers, and fails for certain if they then go silent", async () => {
@@ -150,7 +154,7 @@ describe("a folded write that both peers refuse", () => {
     const [first, second] = c.order;
     await leaveSecondBehind(c);
     const before = rowAt(c, first);
-    c.drop = (_from, _to, kind) => (kind === "foldedWrite" ? "deliver" : "refuse");
+    c.drop = (_from, _to, kind) => (kind === fold ? "deliver" : "refuse");
     expect(await c.change(second)).toMatchObject(NOT_DONE);
     expect(c.node(second).replication.counters.atomicFolded).toBe(1);
     expect(rowAt(c, first)).toBe(before);
@@ -170,10 +174,10 @@ describe("a folded write that both peers refuse", () => {
     const c = healthy();
     const ids = replaced.map((at) => c.node(at).id);
     for (const at of knowers) {
-      c.node(at).replication.actors.generationsOf = (owners) =>
-        owners.map((owner) => (ids.includes(owner) ? 2 : 1));
+      const { actors } = c.node(at).replication;
+      for (const id of ids) actors.learn(id, { actor: actors.own.actor, generation: 2 });
     }
-    c.drop = (_from, _to, kind) => (kind === "foldedWrite" ? "deliver" : "refuse");
+    c.drop = (_from, _to, kind) => (kind === fold ? "deliver" : "refuse");
     expect(await c.change(0)).toMatchObject(NOT_DONE);
     expect([c.total("atomicFolded"), rowAt(c, 1), rowAt(c, 2)]).toEqual([1, null, null]);
   });
@@ -196,10 +200,10 @@ describe("a folded write that both peers refuse", () => {
   });
 });
 
-describe("a folded write without a response", () => {
+describe.each(WAYS)("with $fold, a folded write without a response", ({ fold, healthy }) => {
   test("takes effect once", async () => {
     const c = healthy();
-    c.drop = (_from, _to, kind) => (kind === "foldedWrite" ? "lose-answer" : "deliver");
+    c.drop = (_from, _to, kind) => (kind === fold ? "lose-answer" : "deliver");
     expect(await c.change(0)).toMatchObject({ status: "added", value: 1 });
     expect(await c.text(1)).toBe("1");
   });
@@ -212,41 +216,43 @@ describe("a folded write without a response", () => {
   });
 });
 
-test("a node that stops before a peer has accepted does not write to its store", async () => {
-  const c = healthy();
-  c.drop = () => {
-    c.node(0).coordinator.atomic.close();
-    return "deliver";
-  };
-  await c.change(0);
-  expect(ballotOf(rowAt(c, 1))).toBeGreaterThan(0);
-  expect(ballotOf(rowAt(c, 0))).toBe(0);
+describe.each(WAYS)("with $fold", ({ healthy }) => {
+  test("a node that stops before a peer has accepted does not write to its store", async () => {
+    const c = healthy();
+    c.drop = () => {
+      c.node(0).coordinator.atomic.close();
+      return "deliver";
+    };
+    await c.change(0);
+    expect(ballotOf(rowAt(c, 1))).toBeGreaterThan(0);
+    expect(ballotOf(rowAt(c, 0))).toBe(0);
+  });
+
+  // Closing a store syncs it, which ends the wait for the promise. A read of the closed store is fatal.
+  test.each([
+    ["a folded write", 3],
+    ["a prepare round", 1],
+  ])(
+    "a node that stops while it syncs the promise of %s does not read its store",
+    async (_, owners) => {
+      const c = healthy(owners, owners);
+      const { store, coordinator } = c.node(0);
+      store.autoCommit = false;
+      const added = c.begin(0);
+      await c.pass(5);
+      expect(promiseOf(rowAt(c, 0))).toBeGreaterThan(0);
+      coordinator.atomic.close();
+      store.commit();
+      store.read = () => {
+        throw new Error("The store is closed");
+      };
+      expect(await c.settle(added)).toMatchObject(NOT_DONE);
+    },
+  );
 });
 
-// Closing a store syncs it, which ends the wait for the promise. A read of the closed store is fatal.
-test.each([
-  ["a folded write", 3],
-  ["a prepare round", 1],
-])(
-  "a node that stops while it syncs the promise of %s does not read its store",
-  async (_, owners) => {
-    const c = healthy(owners, owners);
-    const { store, coordinator } = c.node(0);
-    store.autoCommit = false;
-    const added = c.begin(0);
-    await c.pass(5);
-    expect(promiseOf(rowAt(c, 0))).toBeGreaterThan(0);
-    coordinator.atomic.close();
-    store.commit();
-    store.read = () => {
-      throw new Error("The store is closed");
-    };
-    expect(await c.settle(added)).toMatchObject(NOT_DONE);
-  },
-);
-
 test("a peer refuses a folded write that is malformed, or arrives twice", async () => {
-  const c = healthy();
+  const c = clusterOf(true)();
   await c.change(0);
   const fields = c.node(0).sent[0]?.fields ?? [];
   const context = { from: c.node(0).id, timeoutMs: 1_000, diesMs: Number.POSITIVE_INFINITY };
@@ -263,14 +269,14 @@ test("a peer refuses a folded write that is malformed, or arrives twice", async 
 });
 
 // The proposer chooses its term above its row's promise, but a read of the row can fail once.
-test("the proposer does not promise itself a term that it has promised before", async () => {
-  const c = healthy();
+test("the proposer does not promise itself a term that it has promised before", () => {
+  const c = new AtomicCluster();
   const r = c.node(0).replication;
   const key = c.key(KEY);
   const route = routeOf(r.membership.layout() as ActiveLayout, key) as Route;
-  const promise = (term: number) => c.settle(promiseHere(r, key, route, { term, leftMs: 5_000 }));
+  const promise = (term: number) => castPromise(r, key, route, term);
   r.replica.merge(key, promiseRecord(7));
-  expect(await promise(6)).toBeNull();
-  expect(await promise(7)).toBeNull();
-  expect(await promise(8)).toMatchObject({ before: 7, promise: 8 });
+  expect(promise(6)).toBeNull();
+  expect(promise(7)).toBeNull();
+  expect(promise(8)).toMatchObject({ vote: { before: 7, promise: 8 } });
 });
