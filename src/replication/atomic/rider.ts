@@ -23,7 +23,7 @@ import type { Job } from "./job.ts";
 import type { Unfinished } from "./proposer.ts";
 import type { Reply, ReplyListener, RoundDeps, Sent } from "./round.ts";
 import type { Terms } from "./terms.ts";
-import { castVote, nextTerm, ownRow, type Proposal, type Vote } from "./vote.ts";
+import { type CastVote, castVote, nextTerm, ownRow, type Proposal, type Vote } from "./vote.ts";
 import { encodeVoteMessage, VOTE } from "./vote-message.ts";
 import { acceptsWrite, type Footing, Write } from "./write.ts";
 
@@ -56,7 +56,7 @@ export class Rider implements Passenger, Waiting {
   readonly #generations: readonly number[];
   #promise: OwnPromise | undefined;
   #written: Written | undefined;
-  #hasVotedHere = false;
+  #ownVote: CastVote | undefined;
   #yes = 0;
   #state: "riding" | "won" | "left" = "riding";
   #sentMs: number | null = null;
@@ -134,8 +134,8 @@ export class Rider implements Passenger, Waiting {
   }
 
   #voteHere({ write, proposal }: Written): void {
-    this.#hasVotedHere = true;
-    const { vote, sequence } = castVote(this.#r, this.job.request.key, this.route, proposal);
+    this.#ownVote = castVote(this.#r, this.job.request.key, this.route, proposal);
+    const { vote, sequence } = this.#ownVote;
     if (vote.counts && acceptsWrite(vote, write.ballot))
       this.#whenDurable(sequence, () => this.#count(write));
     else this.handOver();
@@ -161,7 +161,7 @@ export class Rider implements Passenger, Waiting {
     this.#listener?.(node, reply);
     if (exception !== undefined) this.handOver();
     // Step 4 of a folded write.
-    if (!this.#hasVotedHere) this.#ifUsual(() => this.#voteHere(written));
+    if (this.#ownVote === undefined) this.#ifUsual(() => this.#voteHere(written));
     this.#ifUsual(() => this.#count(written.write));
   }
 
@@ -241,7 +241,7 @@ export class Rider implements Passenger, Waiting {
       for (const [node, reply] of this.#replies) listener(node, reply);
     };
     const sent = atMs === null ? undefined : { atMs, listen };
-    this.#leave("left", { job, route, promise, write, sent });
+    this.#leave("left", { job, route, promise, write, ownVote: this.#ownVote, sent });
   }
 
   /** For a bug, or a failure of the disk. */

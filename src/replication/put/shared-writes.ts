@@ -12,11 +12,11 @@ import { decodeAck, WRITE } from "../messages/data-messages.ts";
 import type { Needs } from "../replica/context.ts";
 import type { Waiting } from "../replica/deadlines.ts";
 import { type PutPlan, withTermsOf } from "../routing/plan.ts";
+import { addOwners } from "../routing/route.ts";
 import { FanOut, type FanOutDeps, type Sent } from "./fan-out.ts";
 import { lacksSecondHost } from "./put-hosts.ts";
 import type { Written } from "./spread.ts";
 import {
-  addOwners,
   type SliceAck,
   type SliceRow,
   WRITE_SLICE,

@@ -22,7 +22,7 @@ import {
 import { dataMessage } from "../messages/declaration.ts";
 import { notFormed, outdatedDatabase } from "../messages/refusals.ts";
 import type { Needs, RecordMerge } from "../replica/context.ts";
-import type { Route } from "../routing/route.ts";
+import { addOwners, type Route } from "../routing/route.ts";
 
 export const WRITE_SLICE_ROWS_MAX = 256;
 
@@ -64,11 +64,6 @@ export const WRITE_SLICE = dataMessage({
   keysIn: ({ rows }) => rows.map(({ key }) => key),
   lateKeys: "left-out",
 });
-
-/** Appends the owners that `all` lacks. Both sides do that for each row in turn, and so get the same list. */
-export function addOwners(all: NodeId[], owners: readonly NodeId[]): void {
-  for (const owner of owners) if (!all.includes(owner)) all.push(owner);
-}
 
 function encodeWriteSlice({ layoutVersion, namespace, rows }: WriteSliceMessage): WireFields {
   const flat: WireValue[] = [];

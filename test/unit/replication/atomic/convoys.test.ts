@@ -94,7 +94,7 @@ describe("a convoy", () => {
 
 describe("the next convoy", () => {
   /** The sizes of the convoys that have left 5 ms after `first`, which gets no response. Two adds follow it. */
-  async function after(c: AtomicCluster, first: number): Promise<unknown[]> {
+  async function sentAfter(c: AtomicCluster, first: number): Promise<unknown[]> {
     c.drop = () => "silence";
     for (const texts of [keys(first), ["x"], ["y"]]) {
       void beginAll(c, texts);
@@ -105,19 +105,19 @@ describe("the next convoy", () => {
 
   test("waits behind a loaded one, but not for long", async () => {
     const c = healthy();
-    expect(await after(c, 4)).toEqual([4]);
+    expect(await sentAfter(c, 4)).toEqual([4]);
     await c.pass(20);
     expect(sentTo(c)).toEqual([2]);
   });
 
   test("does not wait behind a small one", async () => {
-    expect(await after(healthy(), 3)).toEqual([3, 1, 1]);
+    expect(await sentAfter(healthy(), 3)).toEqual([3, 1, 1]);
   });
 
   test("does not wait among distant owners", async () => {
     const c = healthy();
     Object.assign(c.node(0).replication.peerTimes, { distanceMs: () => 2 });
-    expect(await after(c, 4)).toEqual([4, 1, 1]);
+    expect(await sentAfter(c, 4)).toEqual([4, 1, 1]);
   });
 
   test("does not wait for the slower peer", async () => {
@@ -186,6 +186,17 @@ describe("a rider", () => {
     for (const at of [1, 2]) Object.assign(c.node(at).handlers, { convoy: () => response });
     c.drop = (_from, _to, kind) => (kind === "convoy" ? "deliver" : "refuse");
     expect(await c.change(0)).toMatchObject({ status: "quorum-not-reached", indeterminate: true });
+  });
+
+  test("keeps its own yes vote when a rival's promise follows it", async () => {
+    const c = healthy();
+    await c.change(0);
+    const added = c.begin(0);
+    await c.pass(0.5);
+    const rival = promiseRecord(Math.floor(c.clock.wallMs()) + 1);
+    for (const at of [0, 1]) c.node(at).replication.replica.merge(c.key(KEY), rival);
+    expect(await c.settle(added)).toMatchObject({ status: "added", value: 2 });
+    expect(c.total("atomicRoundsLost")).toBe(0);
   });
 
   test("does not vote here again under a layout that has been replaced", async () => {
@@ -270,7 +281,12 @@ test.each([
     },
   };
   const body = encodeResponse([0, row.response]);
-  settleWith([message], { status: 200, body, ...(row.isRepeated && { isRepeated: true }) });
+  settleWith([message], {
+    status: 200,
+    auth: "",
+    body,
+    ...(row.isRepeated && { isRepeated: true }),
+  });
   expect(outcome).toBe(row.outcome);
 });
 
