@@ -190,6 +190,21 @@ describe("the guide to watch", () => {
       live.close();
     }
   });
+
+  test("waits for a value, whether it is written before or after the call", async () => {
+    const { untilPaid } = await load<{ untilPaid(id: string): Promise<void> }>(
+      "Events and failures",
+    );
+    const client = createClient({ endpoints: url });
+    await client.put("order:1", "paid");
+    await client.put("order:2", "open");
+    let isPaid = false;
+    const second = untilPaid("2").then(() => isPaid);
+    await untilPaid("1");
+    isPaid = true;
+    await client.put("order:2", "paid");
+    expect(await second).toBe(true);
+  });
 });
 
 describe("the guide to transactions", () => {
@@ -200,7 +215,7 @@ describe("the guide to transactions", () => {
   };
   beforeAll(async () => {
     client = createClient({ endpoints: url, namespace: "site" });
-    await client.createNamespace("site", { kind: "atomic", transactions: true });
+    await client.createNamespace("site", { kind: "atomic" });
   });
 
   test("has an index in which no address belongs to two users", async () => {
