@@ -10,6 +10,7 @@ import {
 import type { NodeId } from "../core/base/ids.ts";
 import type { Key } from "../core/base/key.ts";
 import { majorityOf } from "../core/layout/consistency.ts";
+import type { CausalRecord } from "../core/records/version.ts";
 import type { Clock } from "../env/clock.ts";
 import { SqliteError } from "../env/sqlite.ts";
 import type { AtomicKeys } from "./atomic/atomic-keys.ts";
@@ -29,6 +30,7 @@ import {
   CONFIRM_TIMEOUT_MS,
   ConfirmedReader,
   type ConfirmRequest,
+  type StateRequest,
 } from "./watch/confirmed-read.ts";
 import type { WatchSources } from "./watch/hub-parts.ts";
 import type { KeyState } from "./watch/key-state.ts";
@@ -82,6 +84,10 @@ export class WatchService implements WatchSources {
     if (this.#isMajorityDown(request.key)) return Promise.resolve(null);
     if (request.namespace.kind !== "atomic") return this.#reader.read(request);
     return this.#isClosed ? Promise.resolve(null) : confirmAtomic(this.#r, this.#atomic, request);
+  }
+
+  stateOf(request: StateRequest, record: CausalRecord): KeyState {
+    return this.#reader.stateOf(request, record);
   }
 
   /** Ends the long polls at this node, and lets no further work begin. */

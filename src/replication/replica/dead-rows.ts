@@ -207,14 +207,27 @@ function* streaksOf(
   }
 }
 
+/** Whether a scan for `atMs` may leave out this row, if it is durable. */
+export function isSkippable(
+  r: DeadRowDeps,
+  namespace: number,
+  { keyBytes, record }: { readonly keyBytes: Uint8Array; readonly record: CausalRecord },
+  atMs: number,
+): boolean {
+  return decidedFromMs(record) <= atMs && mayCountForRow(r, namespace, keyBytes);
+}
+
+/** Like `deadFromMs`, but never while a transaction or a round has yet to decide what the key holds. */
+function decidedFromMs(record: CausalRecord): number {
+  const isOpen = isAtomicRecord(record) && (isPending(record) || awaitsBallot(record));
+  return isOpen ? NEVER : deadFromMs(record);
+}
+
 /** The row's `deadFromMs` if it may be part of a run, and otherwise Infinity. */
 function skippableFromMs(r: DeadRowDeps, row: PlacedRow, atMs: number): number {
   if (row.state !== "record" || !r.store.isDurable(row.sequence)) return NEVER;
   const record = orNull(() => decodeHead(row.head));
-  if (record === null) return NEVER;
-  // A transaction or a round has yet to decide what the key holds.
-  if (isAtomicRecord(record) && (isPending(record) || awaitsBallot(record))) return NEVER;
-  const fromMs = deadFromMs(record);
+  const fromMs = record === null ? NEVER : decidedFromMs(record);
   if (fromMs > 0 && fromMs > atMs - DEAD_RUN_EXPIRED_MIN_MS) return NEVER;
   return mayCountForRow(r, row.namespace, row.keyBytes) ? fromMs : NEVER;
 }

@@ -8,6 +8,7 @@ import type { WatchRequest } from "./events.ts";
 import type { HubParts } from "./hub-parts.ts";
 import type { Outbox } from "./outbox.ts";
 import { type NamedKey, type Pass, STUCK_PAUSE_MS } from "./pass.ts";
+import type { PollStart } from "./polled-rows.ts";
 
 /** The most keys that are read together. A queue may exceed its limit by one such batch. */
 const BATCH_KEYS = 64;
@@ -40,6 +41,7 @@ export async function catchUp(run: CatchUp): Promise<number> {
     const start = pass.afterKey;
     const startMs = hub.clock.monotonicMs();
     const scans = pass.scans.length;
+    const asked = hub.dispatcher.polledRows.start();
     const keys = await pass.nextPage(0, limit);
     isStuck = keys === null;
     if (keys === null) return 0;
@@ -48,14 +50,14 @@ export async function catchUp(run: CatchUp): Promise<number> {
     const dead = run.deadKeys();
     const wanted = dead === null ? [...keys] : dead.filter(pass, keys);
     if (wanted === null) {
-      // Rule 24: the remaining sources list the omitted keys again.
+      // Rules 24 and 29: the sources list the omitted keys again.
       pass.continueAfter(previousStart);
       return keys.length;
     }
     previousStart = start;
     // A page of mostly dead keys costs little but its round trip.
     limit = 2 * wanted.length < keys.length ? CHANGES_PAGE_ROWS_MAX : hub.limits.pageRows;
-    isStuck = (await tellPage(run, wanted, start)) === "stuck";
+    isStuck = (await tellPage(run, wanted, start, asked)) === "stuck";
     if (pass.isDone && dead?.awaitsWitnesses) pass.continueAfter((keys.at(-1) as NamedKey).key);
     return keys.length;
   };
@@ -74,13 +76,18 @@ async function tellPage(
   run: CatchUp,
   keys: NamedKey[],
   start: RowName | null,
+  asked: PollStart,
 ): Promise<"stuck" | "moved"> {
   const { hub, listener, outbox, pass } = run;
   let lastTold = start;
   while (keys.length > 0 && pass.scans.length > 0 && !run.isVoid()) {
     const batch = keys.splice(0, batchLength(run, keys));
     const areTold = await Promise.all(
-      batch.map((named) => hub.dispatcher.dispatch(named, listener)),
+      batch.map(
+        (named) =>
+          hub.dispatcher.tell(named, listener, pass.vouchers, asked) ||
+          hub.dispatcher.dispatch(named, listener),
+      ),
     );
     if (areTold.includes(false)) {
       const failed = batch.flatMap(({ sources }, at) => (areTold[at] ? [] : sources));

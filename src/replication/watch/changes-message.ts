@@ -2,17 +2,20 @@
 import type { WireFields, WireValue } from "../../cluster/peers/wire/peer-channel.ts";
 import { readArray, readBoolean, readInt } from "../../cluster/peers/wire/wire-read.ts";
 import {
+  boolean,
   bytes,
   checked,
   count,
   flat,
   int,
+  list,
   mapped,
   nullable,
+  optional,
   struct,
   wireStruct,
 } from "../../cluster/peers/wire/wire-struct.ts";
-import { compareBytes } from "../../core/base/bytes.ts";
+import { compareBytes, isBytes } from "../../core/base/bytes.ts";
 import type { Hasher } from "../../core/base/hasher.ts";
 import { type ActorId, type NodeId, parseNamespaceId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
@@ -44,6 +47,15 @@ export interface ExpiryInterval {
   readonly toMs: number;
 }
 
+/** The terms of a question for every row, with which a state begins. Since cluster version 9. */
+export interface StateTerms {
+  /** Rule 30: rows come with their bodies, where those are small. */
+  readonly withValues: boolean;
+  /** Rule 29: rows up to this position are left out if they are dead at `deadAtMs`. */
+  readonly settled: SourcePosition | null;
+  readonly deadAtMs: number;
+}
+
 export interface ChangesQuestion {
   readonly layoutVersion: number;
   /** One to CHANGES_RANGES_MAX, in any order. They may overlap. */
@@ -58,6 +70,8 @@ export interface ChangesQuestion {
   readonly waitMs: number;
   /** Rows per page, at most CHANGES_PAGE_ROWS_MAX. */
   readonly limit: number;
+  /** Only without `after` and `interval`. */
+  readonly state?: StateTerms | undefined;
 }
 
 export interface ChangedRow {
@@ -66,6 +80,14 @@ export interface ChangedRow {
   readonly head: CausalRecord | null;
   /** Rule 20: what `confirm` would respond. Only an owner adds it, and only for a question that may wait. */
   readonly held?: HeldRow | undefined;
+  /** Only in the page of a state. */
+  readonly encoded?: EncodedRow | undefined;
+}
+
+/** A row as it is stored. The body is not verified, and missing unless it was asked for and is small. */
+export interface EncodedRow {
+  readonly head: Uint8Array;
+  readonly body?: Uint8Array | undefined;
 }
 
 /** Its position is where the source stood before it read the first row. Only that of a first page may be kept. */
@@ -82,6 +104,11 @@ export interface ChangesPage extends SourcePosition {
   readonly last: RowName | null;
   /** No key that the page covers expires between the interval and this time. Infinity for none or no interval. */
   readonly nextExpiryMs: number;
+  /**
+   * Rule 30: the generation of each member of the question's layout, as in an ack. Only in the page of a state, and only
+   * if all its rows count towards a quorum.
+   */
+  readonly generations?: readonly number[] | undefined;
 }
 
 /** By namespace id, then bytewise. */
@@ -98,6 +125,7 @@ const namespaceId = mapped(int(1, 0xffff_ffff), parseNamespaceId, (id) => id);
 const bound = bytes(BOUND_BYTES_MAX);
 const rowName = nullable(struct<RowName>({ namespace: namespaceId, bytes: bound }, 2));
 const position = struct<SourcePosition>({ database: actorId, sequence: count }, 2);
+const generationList = optional(list(count, MEMBERS_MAX));
 const wallMs = mapped(
   count,
   (ms) => ms,
@@ -122,6 +150,9 @@ export const CHANGES_QUESTION = wireStruct<ChangesQuestion>({
   interval: nullable(struct({ fromMs: wallMs, toMs: wallMs }, 2)),
   waitMs: mapped(int(0, CHANGES_WAIT_MAX_MS), (ms) => ms, Math.floor),
   limit: int(1, CHANGES_PAGE_ROWS_MAX),
+  state: optional(
+    struct<StateTerms>({ withValues: boolean, settled: nullable(position), deadAtMs: wallMs }),
+  ),
 });
 
 export const CHANGES = dataMessage({
@@ -142,11 +173,13 @@ export const CHANGES = dataMessage({
 
 export function encodeChangesPage(page: ChangesPage): WireFields {
   const flat: WireValue[] = [];
-  for (const { key, head, held } of page.rows) {
-    const row = held === undefined ? head && encodeHead(head) : encodeHeldRow(held, SMALL_VALUES);
+  for (const { key, head, held, encoded } of page.rows) {
+    const row = held
+      ? encodeHeldRow(held, SMALL_VALUES)
+      : head && (encoded?.head ?? encodeHead(head));
     flat.push(key.namespace, key.text, row);
   }
-  return [
+  const fields = [
     position.write(page),
     page.isWhole,
     page.isRebuilding,
@@ -155,6 +188,8 @@ export function encodeChangesPage(page: ChangesPage): WireFields {
     rowName.write(page.last),
     Number.isFinite(page.nextExpiryMs) ? page.nextExpiryMs : null,
   ];
+  if (page.generations === undefined) return fields;
+  return [...fields, page.generations, page.rows.map(({ encoded }) => encoded?.body ?? null)];
 }
 
 /** @throws PeerError refused `bad_message` */
@@ -166,7 +201,16 @@ export function decodeChangesPage(
 ): ChangesPage {
   const flat = readArray(fields, 4, "rows", 3 * limit);
   const rows: ChangedRow[] = [];
-  for (let at = 0; at < flat.length; at += 3) rows.push(readRow(hasher, flat, at, source));
+  const generations = generationList.read(fields, 7, "generations");
+  const bodies = generations === undefined ? [] : readArray(fields, 8, "bodies", limit);
+  for (let at = 0; at < flat.length; at += 3) {
+    const row = readRow(hasher, flat, at, source);
+    const head = flat[at + 2];
+    const body = bodies[at / 3] ?? null;
+    if (body === null) rows.push(row);
+    else if (!isBytes(head) || !isBytes(body)) throw badMessage("the body of a changed row");
+    else rows.push({ key: row.key, head: row.head, encoded: { head, body } });
+  }
   const last = rowName.read(fields, 5, "last");
   // The asker would request the same page for ever.
   if (last !== null && afterKey !== null && compareNames(last, afterKey) <= 0) {
@@ -181,6 +225,7 @@ export function decodeChangesPage(
     last,
     nextExpiryMs:
       fields[6] === null ? Number.POSITIVE_INFINITY : readInt(fields, 6, "nextExpiryMs", 0, MAX),
+    ...(generations && { generations }),
   };
 }
 

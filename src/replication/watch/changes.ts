@@ -76,6 +76,7 @@ export class ChangeSource {
     // Rule 3: the position that "now" stands for must not be rolled back either.
     const now = await committed(this.#r, () => this.#position());
     const after = sequenceAfter(question.after, now);
+    const settled = sequenceAfter(question.state?.settled ?? null, now);
     // The ring keeps writes that a full disk has rolled back. No position passes them, so the asker would spin.
     const hasNothing = (): boolean =>
       after >= store.lastSequence() ||
@@ -86,16 +87,20 @@ export class ChangeSource {
       await committed(this.#r, () => this.#refuseIfClosed());
     }
     let isRebuilding = false;
+    const vouched = this.#generationsFor(question);
+    let mayVouch = vouched !== undefined;
     const check = (): void => {
       this.#refuseIfClosed();
       isRebuilding ||= this.#isRebuilding(question, spans);
+      mayVouch &&= this.#r.may.countForAllShards;
     };
     const index = ring.reaches(after) ? this.#indexFor(question) : null;
     if (index !== null) await index.extend(question, check);
     const page = await committed(this.#r, () => {
       check();
-      const found = new PageRows(this.#r, question, after);
-      const keys = ring.reaches(after) ? ring.keysAfter(after, spans, question.limit + 1) : null;
+      const found = new PageRows(this.#r, question, after, settled);
+      const isInRing = ring.reaches(after) && question.state === undefined;
+      const keys = isInRing ? ring.keysAfter(after, spans, question.limit + 1) : null;
       if (keys !== null && question.interval === null) found.read(keys);
       // An index that was dropped meanwhile has missed writes.
       const kept = index && [...this.#indexes.values()].find((one) => one === index);
@@ -108,7 +113,17 @@ export class ChangeSource {
     const { database, sequence, waitedMs, found } = page;
     const { rows, last, nextExpiryMs } = found;
     const isWhole = after === 0;
-    return { database, sequence, isWhole, isRebuilding, waitedMs, rows, last, nextExpiryMs };
+    const whole = { database, sequence, isWhole, isRebuilding, waitedMs, rows, last, nextExpiryMs };
+    // Rule 30: the generations must hold for the time at which each row was read.
+    mayVouch &&= !isRebuilding && this.#generationsFor(question)?.join() === vouched?.join();
+    return mayVouch ? { ...whole, generations: vouched } : whole;
+  }
+
+  /** Undefined unless the question is for a state, and under this node's layout. */
+  #generationsFor({ state, layoutVersion }: ChangesQuestion): readonly number[] | undefined {
+    const layout = this.#r.membership.layout();
+    if (state === undefined || layout?.version !== layoutVersion) return undefined;
+    return layout.document.members.map(({ id }) => this.#r.actors.generationOf(id));
   }
 
   /** Rule 25. Null if the question needs no index, or has to scan for itself. */

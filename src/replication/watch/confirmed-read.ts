@@ -44,6 +44,8 @@ export interface ConfirmRequest {
   readonly withValue: boolean;
 }
 
+export type StateRequest = Pick<ConfirmRequest, "namespace" | "conflict" | "withValue">;
+
 /** A read is repeated under a newer layout, or while a large value is on its way to the owners. */
 const ATTEMPTS_MAX = 4;
 /** A silent owner must not hold up the changes of other keys for long. */
@@ -87,7 +89,7 @@ export class ConfirmedReader {
     const round = tallyRows(this.#r, { ...request, route, timeoutMs: 0 }, polled);
     if (round === null || round.record === null || !round.isHeld) return null;
     const record = namespace.kind === "counters" ? withEmptyValues(round.record) : round.record;
-    return this.#lacksShown(request, record) ? null : this.#stateOf(request, record);
+    return this.#lacksShown(request, record) ? null : this.stateOf(request, record);
   }
 
   #routeOf(key: Key): Route | undefined {
@@ -140,7 +142,7 @@ export class ConfirmedReader {
       if (lacks(record)) return null;
     }
     if (!isHeld && !(await this.#writeBack(attempt, record))) return null;
-    return this.#stateOf(request, record);
+    return this.stateOf(request, record);
   }
 
   /** Rule 6: a strict write to a majority, of both sets of owners while the shard moves. */
@@ -166,7 +168,7 @@ export class ConfirmedReader {
     return record.siblings.some((one) => lacksValue(one) && !one.deleted && !isLarge(one));
   }
 
-  #stateOf(request: ConfirmRequest, record: CausalRecord): KeyState {
+  stateOf(request: StateRequest, record: CausalRecord): KeyState {
     const { clock, env } = this.#r;
     const isCounter = request.namespace.kind === "counters";
     const nowMs = isCounter ? counterTimeMs(clock, record, null) : clock.nowForExpiryMs();
@@ -196,7 +198,7 @@ export function shownOf(
   { value, stamp, valueBytes, contentType, metadata, expiresAtMs }: Sibling,
   etag: string,
   siblings: number,
-  { withValue }: ConfirmRequest,
+  { withValue }: StateRequest,
 ): ShownValue {
   const isSent = withValue && isBytes(value) && valueBytes <= LARGE_VALUE_BYTES;
   const described = { etag, stamp, valueBytes, contentType, metadata, expiresAtMs, siblings };

@@ -19,6 +19,8 @@ import type { NamedKey, Pass } from "./pass.ts";
 
 /** The bits of a KeyFilter. Keys that share one only cause a read that was not needed. */
 const SLOTS = 16_384;
+/** Dead keys of one page that only some sources have left out. More: naming them all is cheaper than their reads. */
+const UNEVEN_KEYS_MAX = 16;
 
 type Parts = HubParts & { readonly dispatcher: Dispatcher };
 
@@ -46,6 +48,8 @@ export class DeadKeys {
    * is left with an older value, and no witness is needed.
    */
   readonly #witnesses = new Set<NodeId>();
+  /** Whether any key was omitted here. */
+  hasOmitted = false;
 
   constructor(hub: Parts) {
     this.#hub = hub;
@@ -69,7 +73,8 @@ export class DeadKeys {
 
   /**
    * Call once for each page, as it arrives. Returns its keys that need a read, or null if a witness is lost: the
-   * omissions of the previous page are then void, and the pass must repeat that page.
+   * omissions of the previous page are then void, and the pass must repeat that page. It must also if it had to stop
+   * skipping (rule 29).
    */
   filter(pass: Pass, keys: readonly NamedKey[]): NamedKey[] | null {
     const { step } = this.#hub.owners();
@@ -80,7 +85,17 @@ export class DeadKeys {
     if (hasLostWitness) return null;
     const { r, agreedTime } = this.#hub;
     const nowMs = Math.min(r.clock.nowForExpiryMs(), agreedTime().passedMs);
-    return keys.filter((named) => !this.#tryOmit(named, heard, nowMs));
+    const wanted = keys.filter((named) => !this.#tryOmit(named, heard, nowMs));
+    this.hasOmitted ||= wanted.length < keys.length;
+    if (!pass.skipsSettled) return wanted;
+    // Rule 29: a source that has lagged, or is new, names what the others leave out.
+    const { layout } = this.#hub.owners();
+    const uneven = wanted.filter((named) =>
+      isDead(named, layout.namespaceById(named.key.namespace)?.kind, nowMs),
+    );
+    if (uneven.length <= UNEVEN_KEYS_MAX) return wanted;
+    pass.stopSkipping();
+    return null;
   }
 
   #tryOmit(named: NamedKey, heard: readonly NodeId[], nowMs: number): boolean {

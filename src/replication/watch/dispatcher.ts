@@ -1,12 +1,14 @@
 /** Reads changed keys, and queues their states for watchers (rules 7 to 10 and 20 of docs/internals/watch.md). */
+import type { NodeId } from "../../core/base/ids.ts";
 import type { Key } from "../../core/base/key.ts";
 import { RecentMap } from "../../core/collections/recent-map.ts";
 import { Semaphore } from "../../core/collections/semaphore.ts";
 import type { HubParts } from "./hub-parts.ts";
 import { isCovered, isSameState, type KeyState } from "./key-state.ts";
 import { type SharedEvent, sharedEvent } from "./outbox.ts";
+import { pagedRecord } from "./paged-rows.ts";
 import type { NamedKey } from "./pass.ts";
-import { type PolledRow, PolledRows } from "./polled-rows.ts";
+import { type PolledRow, PolledRows, type PollStart } from "./polled-rows.ts";
 import type { Subscriptions } from "./subscriptions.ts";
 
 /** Enough to hide the round trips between regions, and few enough to leave the peer queues to requests. */
@@ -72,6 +74,33 @@ export class Dispatcher {
         queue.onRequest?.();
       }
     });
+  }
+
+  /**
+   * Rule 30: queues the key's state from the rows of the listener's own page, which was asked for at `start`. False if
+   * the key needs a read.
+   */
+  tell(
+    named: NamedKey,
+    listener: Listener,
+    vouchers: ReadonlySet<NodeId>,
+    start: PollStart,
+  ): boolean {
+    const { key } = named;
+    // A read that is running may yet bring the listener an older state.
+    if (vouchers.size === 0 || this.#queues.has(key.id)) return false;
+    if (!this.polledRows.isCurrentForPass(key, start)) return false;
+    const { r, sources, conflictOf } = this.#hub;
+    const { withValues } = listener;
+    const record = pagedRecord(r.env.hasher, start.layout, named, vouchers, withValues);
+    const namespace = start.layout.namespaceById(key.namespace);
+    if (record === null || namespace === undefined) return false;
+    const terms = { namespace, conflict: conflictOf(namespace.id), withValue: withValues };
+    const state = sources.stateOf(terms, record);
+    // Polled rows from before now may be older.
+    this.polledRows.noteResult(named.key);
+    listener.deliver(eventOf(key, state), state, key, true);
+    return true;
   }
 
   /** Rule 24: counts as a result of the key. False while it is being read, which may yield an older state. */
@@ -164,6 +193,7 @@ export class Dispatcher {
     const eventFor = sharedEventsOf(key, state);
     for (const asker of askers) asker.deliver(eventFor(asker), state, key, true);
     if (!isForAll) return true;
+    this.polledRows.noteShared(key);
     const last = this.#lastDelivered(key, step);
     const isRepeat = last !== undefined && isSameState(last, state);
     this.#delivered.set(key.id, { state: withoutValue(state), step });
@@ -191,14 +221,15 @@ function rowsOf(requests: readonly ReadRequest[]): (PolledRow | null)[] {
 
 /** All listeners share one of two events: with the value, and without. */
 function sharedEventsOf(key: Key, state: KeyState): (listener: Listener) => SharedEvent {
-  const eventOf = ({ shown, isExpired, revision }: KeyState): SharedEvent => {
-    // A value is held as bytes and in base64.
-    const bytes = key.bytes.length + (shown?.metadata.length ?? 0) + (shown?.value?.length ?? 0);
-    return sharedEvent({ kind: "key", key: key.text, shown, isExpired, revision }, 2 * bytes);
-  };
-  const whole = eventOf(state);
-  const bare = state.shown?.value ? eventOf(withoutValue(state)) : whole;
+  const whole = eventOf(key, state);
+  const bare = state.shown?.value ? eventOf(key, withoutValue(state)) : whole;
   return ({ withValues }) => (withValues ? whole : bare);
+}
+
+function eventOf(key: Key, { shown, isExpired, revision }: KeyState): SharedEvent {
+  // A value is held as bytes and in base64.
+  const bytes = key.bytes.length + (shown?.metadata.length ?? 0) + (shown?.value?.length ?? 0);
+  return sharedEvent({ kind: "key", key: key.text, shown, isExpired, revision }, 2 * bytes);
 }
 
 function withoutValue(state: KeyState): KeyState {

@@ -9,10 +9,11 @@ import {
 import type { Counts } from "../../core/base/metrics.ts";
 import type { AgreedTime } from "../../core/records/clock.ts";
 import type { ConflictPolicy } from "../../core/records/conflict.ts";
+import type { CausalRecord } from "../../core/records/version.ts";
 import type { Clock } from "../../env/clock.ts";
 import type { Needs } from "../replica/context.ts";
 import type { ChangesPage, ChangesQuestion } from "./changes-message.ts";
-import type { ConfirmRequest } from "./confirmed-read.ts";
+import type { ConfirmRequest, StateRequest } from "./confirmed-read.ts";
 import type { Owners } from "./coverage.ts";
 import type { KeyState } from "./key-state.ts";
 
@@ -63,10 +64,12 @@ export interface HubParts extends HubDeps {
   report(error: unknown): void;
 }
 
-/** What the hub asks of the cluster. Neither method rejects, except for a bug. Both have their own timeouts. */
+/** What the hub asks of the cluster. No request rejects, except for a bug. Each has its own timeout. */
 export interface WatchSources {
   /** Asks one storage node, which may be this one. Null if it is silent: unreachable, refusing or not upgraded. */
   changes(node: NodeId, question: ChangesQuestion): Promise<ChangesPage | null>;
   /** A confirmed read of a key of any kind. Null if it has failed. */
   confirm(request: ConfirmRequest): Promise<KeyState | null>;
+  /** What a confirmed read that has found this record returns. REQUIRES: the key is not atomic. */
+  stateOf(request: StateRequest, record: CausalRecord): KeyState;
 }

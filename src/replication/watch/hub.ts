@@ -8,6 +8,7 @@ import type { OnEnd, WatchEnd, Watches, WatchHandle, WatchRequest } from "./even
 import { Follower, Followers } from "./follower.ts";
 import { type HubDeps, type HubParts, WATCH_COUNTS } from "./hub-parts.ts";
 import { Outboxes } from "./outbox.ts";
+import { SettledRanges } from "./settled-ranges.ts";
 import { Subscriptions } from "./subscriptions.ts";
 import { Watcher, type WatcherParts } from "./watcher.ts";
 
@@ -42,6 +43,7 @@ export class Hub implements Watches {
       ...hub,
       subscriptions,
       dispatcher,
+      settledRanges: new SettledRanges(),
       outboxes: new Outboxes(deps.clock, deps.limits),
       followers: new Followers((source) => new Follower(this.#parts, source)),
       onClosed: () => {

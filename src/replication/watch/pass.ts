@@ -9,10 +9,13 @@ import {
   type ChangesPage,
   type ChangesQuestion,
   compareNames,
+  type EncodedRow,
   type SourcePosition,
+  type StateTerms,
 } from "./changes-message.ts";
 import type { Heard } from "./coverage.ts";
 import type { HubParts } from "./hub-parts.ts";
+import { vouchersOf } from "./vouchers.ts";
 
 /** The pause before a pass that is stuck tries again. */
 export const STUCK_PAUSE_MS = 250;
@@ -21,6 +24,7 @@ export const STUCK_PAUSE_MS = 250;
 export interface SourceScan {
   readonly source: NodeId;
   after: ChangesQuestion["after"];
+  state?: StateTerms | undefined;
   /** These two hold once the pass is done. `heard` is null for a source that is rebuilding. */
   to: SourcePosition | null;
   heard: Heard | null;
@@ -38,6 +42,8 @@ export interface NamedKey {
   readonly sources: NodeId[];
   /** From the first source. Only a poll gets it, and a poll has one source. */
   readonly held: ChangedRow["held"];
+  /** From the first source that has sent a body. */
+  encoded?: EncodedRow | undefined;
 }
 
 type Asked = Pick<ChangesQuestion, "ranges" | "interval">;
@@ -57,6 +63,8 @@ export type Suffices = (scans: readonly SourceScan[]) => boolean;
 export class Pass {
   /** Those that have not failed. */
   scans: readonly SourceScan[];
+  /** Rule 30: the sources whose rows in the last page count as the responses to a confirmed read would. */
+  vouchers: ReadonlySet<NodeId> = new Set();
   readonly #hub: HubParts;
   readonly #asked: Asked;
   readonly #suffices: Suffices;
@@ -92,7 +100,9 @@ export class Pass {
     const afterKey = this.#afterKey;
     const question = { ...this.#asked, layoutVersion: layout.version, afterKey, waitMs, limit };
     const responses = await Promise.all(
-      this.scans.map(({ source, after }) => sources.changes(source, { ...question, after })),
+      this.scans.map(({ source, after, state }) =>
+        sources.changes(source, { ...question, after, ...(state && { state }) }),
+      ),
     );
     const silent = this.scans.filter((_, at) => !responses[at]).map(({ source }) => source);
     if (silent.length > 0 && this.waitsFor(silent, afterKey)) return null;
@@ -112,6 +122,7 @@ export class Pass {
       pages.set(scan.source, page);
       return true;
     });
+    if (this.scans.some(({ state }) => state)) this.vouchers = vouchersOf(layout, pages);
     const ends = [...pages.values()].flatMap(({ last }) => last ?? []);
     this.#afterKey = ends.sort(compareNames)[0] ?? null;
     this.#hasMore = this.#afterKey !== null;
@@ -139,6 +150,16 @@ export class Pass {
     return false;
   }
 
+  /** Rule 29: whether a source leaves out its settled dead rows. */
+  get skipsSettled(): boolean {
+    return this.scans.some(({ state }) => state?.settled);
+  }
+
+  /** The sources name those rows too from now on. */
+  stopSkipping(): void {
+    for (const scan of this.scans) scan.state &&= { ...scan.state, settled: null };
+  }
+
   drop(sources: readonly NodeId[]): void {
     this.scans = this.scans.filter(({ source }) => !sources.includes(source));
   }
@@ -159,9 +180,10 @@ export function isFromTheFuture({ after, to }: SourceScan): boolean {
 function mergedKeys(pages: ReadonlyMap<NodeId, ChangesPage>, last: RowName | null): NamedKey[] {
   const byId = new Map<string, NamedKey>();
   for (const [source, { rows }] of pages) {
-    for (const { key, head, held } of rows) {
+    for (const { key, head, held, encoded } of rows) {
       if (last !== null && compareNames(key, last) > 0) break;
-      const named = byId.get(key.id) ?? { key, heads: [], sources: [], held };
+      const named: NamedKey = byId.get(key.id) ?? { key, heads: [], sources: [], held, encoded };
+      if (encoded?.body && !named.encoded?.body) named.encoded = encoded;
       named.heads.push(head);
       named.sources.push(source);
       byId.set(key.id, named);

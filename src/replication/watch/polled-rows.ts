@@ -30,6 +30,8 @@ export class PolledRows {
   readonly #subscriptions: { readonly arrivals: number };
   /** By the hash of a key: the number of its last result. */
   readonly #lastResult = new Map<number, number>();
+  /** The same, for the results that may have gone to every watcher of the key. */
+  readonly #lastShared = new Map<number, number>();
   #results = 0;
 
   constructor(hub: Pick<HubParts, "owners">, subscriptions: { readonly arrivals: number }) {
@@ -46,6 +48,20 @@ export class PolledRows {
   /** Call before a state of the key is queued for any watcher. */
   noteResult(key: Key): void {
     this.#lastResult.set(key.hash.lo % SLOTS, ++this.#results);
+  }
+
+  /** Call after `noteResult` if the state is also for watchers that have not asked for it. */
+  noteShared(key: Key): void {
+    this.#lastShared.set(key.hash.lo % SLOTS, this.#results);
+  }
+
+  /**
+   * Rule 30: whether a row that a watcher's own pass has asked for at `start` is no older than any state that this
+   * watcher has. What other passes were told since then has not reached it.
+   */
+  isCurrentForPass(key: Key, start: PollStart): boolean {
+    if ((this.#lastShared.get(key.hash.lo % SLOTS) ?? 0) > start.results) return false;
+    return start.layout === this.#hub.owners().layout;
   }
 
   /** The rows by their sources, or none unless all are usable. The result holds only until the next `await`. */

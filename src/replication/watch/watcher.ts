@@ -1,4 +1,5 @@
 /** One watch: catches up where it is behind, and sends marks (rules 11 to 15 of docs/internals/watch.md). */
+import { hasClusterVersion } from "../../cluster/members/new-features.ts";
 import type { NodeId, PartitionId } from "../../core/base/ids.ts";
 import { hashOf, type Key, partitionOf, partitionOfRange } from "../../core/base/key.ts";
 import {
@@ -9,6 +10,7 @@ import {
 } from "../../core/base/limits.ts";
 import type { Timer } from "../../env/clock.ts";
 import { catchUp } from "./catch-up.ts";
+import type { StateTerms } from "./changes-message.ts";
 import { type Coverage, NEVER, type Owners } from "./coverage.ts";
 import { DeadKeys } from "./dead-keys.ts";
 import type { Dispatcher, Listener } from "./dispatcher.ts";
@@ -21,6 +23,7 @@ import { Outbox, type Outboxes, type SharedEvent, sharedEvent } from "./outbox.t
 import { isFromTheFuture, Pass, type SourceScan, sourceScan } from "./pass.ts";
 import { encodeId, scopeOf, type WatchId } from "./position.ts";
 import { Progress } from "./progress.ts";
+import { Settled, type SettledRanges } from "./settled-ranges.ts";
 import type { Group, Subscriptions } from "./subscriptions.ts";
 
 /** How long the first pass waits for the polls at all sources. One that it leaves out may later list all its keys. */
@@ -35,6 +38,7 @@ export interface WatcherParts extends HubParts {
   readonly subscriptions: Subscriptions<Watcher>;
   readonly dispatcher: Dispatcher;
   readonly outboxes: Outboxes;
+  readonly settledRanges: SettledRanges;
   readonly followers: Followers;
   onClosed(): void;
 }
@@ -48,6 +52,9 @@ export class Watcher implements WatchHandle, Listener, Dependant {
   readonly #group: Group<Watcher>;
   readonly #outbox: Outbox;
   readonly #beatMs: number;
+  /** Rule 29: both are from before the watcher's first read, so every state that it is told includes those rows. */
+  readonly #settled: Settled | null;
+  readonly #deadAtMs: number;
   #owners: Owners;
   #coverage: Coverage;
   /** At the sources of the coverage. */
@@ -93,6 +100,8 @@ export class Watcher implements WatchHandle, Listener, Dependant {
     this.#outbox = new Outbox(hub.outboxes, () => this.end("too-slow"));
     this.#group = hub.subscriptions.add(request.namespace.id, request.subject, this);
     this.arrival = hub.subscriptions.arrivals;
+    this.#settled = hub.settledRanges.of(this.#group.range);
+    this.#deadAtMs = Math.min(hub.r.clock.nowForExpiryMs(), hub.agreedTime().passedMs);
     this.#coverage = this.#currentCoverage();
     this.#followers = hub.followers.acquire(this.#coverage.sources);
     const id = request.resumeFrom;
@@ -294,9 +303,11 @@ export class Watcher implements WatchHandle, Listener, Dependant {
       (one) => one.state === "responding" && (asksAll || this.#mayJoin(one)),
     );
     const behind = followers.filter((one) => !progress.isJoined(one)).map(({ source }) => source);
-    const scans = followers.map((one) =>
-      sourceScan(one.source, progress.beginPass(one, one.serves(this.#group))),
-    );
+    const scans = followers.map((one) => {
+      const scan = sourceScan(one.source, progress.beginPass(one, one.serves(this.#group)));
+      if (scan.after === null && interval === null) scan.state = this.#stateTermsAt(one);
+      return scan;
+    });
     if (progress.hasLostHistory(this.#coverage)) return this.#reset();
     hub.counts.passes++;
     const suffices = (left: readonly SourceScan[]): boolean =>
@@ -328,6 +339,13 @@ export class Watcher implements WatchHandle, Listener, Dependant {
     if (isDue) this.#restUntilMs = this.#restEndMs(nowMs, busyMs) + (isScanned ? 1 : this.#pauseMs);
     const doubledMs = Math.min(2 * this.#pauseMs, PASS_RETRY_MS.max);
     this.#pauseMs = hasFailed || !isScanned ? doubledMs : PASS_RETRY_MS.first;
+  }
+
+  #stateTermsAt(follower: Follower): StateTerms | undefined {
+    if (!hasClusterVersion(this.#hub.r.membership, 9)) return undefined;
+    const settled = this.#deadKeys && this.#settled?.at(follower, this.#owners);
+    const withValues = this.withValues && this.request.namespace.kind === undefined;
+    return { withValues, settled: settled ?? null, deadAtMs: this.#deadAtMs };
   }
 
   /**
@@ -399,6 +417,11 @@ export class Watcher implements WatchHandle, Listener, Dependant {
     const { r } = this.#hub;
     const { passedMs, startMs } = this.#hub.agreedTime();
     this.#markedMs = untilMs;
+    const positions = this.#progress.mark(this.#followers);
+    // A range without dead keys would only displace one that has some.
+    if (this.#deadKeys?.hasOmitted) {
+      this.#hub.settledRanges.note(this.#group.range, new Settled(positions, this.#owners));
+    }
     this.#deadKeys = null;
     this.#asOfMs = startMs - (nowMs - untilMs);
     this.#owesMarkSinceMs = null;
@@ -410,7 +433,7 @@ export class Watcher implements WatchHandle, Listener, Dependant {
       // Another node may judge the id, so it gets the earlier time: while clocks disagree it looks older, never newer.
       asOfMs: passedMs - (nowMs - untilMs),
       dueMs: this.#expiries.dueMs,
-      positions: this.#progress.mark(this.#followers),
+      positions,
     });
     const atMs = Math.floor(untilMs - this.request.startedMs);
     this.#outbox.push(sharedEvent({ kind: "sync", id, atMs }, id.length));

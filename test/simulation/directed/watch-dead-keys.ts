@@ -1,4 +1,4 @@
-/** Schedules about the dead keys that a state omits (rule 24 of docs/internals/watch.md). */
+/** Schedules about the keys that a state omits, or tells without a read (rules 24, 29 and 30 of docs/internals/watch.md). */
 import {
   CHANGES_QUESTION,
   type ChangesQuestion,
@@ -237,6 +237,96 @@ export const WATCH_DEAD_KEY_SCHEDULES = [
       late.lift();
       await untilMark(stage, reader);
       await startOverWithout(stage, watch, reader, B, held);
+    }),
+  },
+  {
+    // A state has settled a delete and two values. Then only A gets the delete of one, which B never had.
+    name: "watch-dead-after-settled",
+    owners: OWNERS,
+    world: { ...watchWorld(), deadRunRows: 1 },
+    play: withReaders(async (stage, watch) => {
+      await watch.writeKeys(1, 2);
+      await stage.write(OWNERS, STRICT_READ, "delete", { key: stage.world.ledger.key("key-1") });
+      const reader = await readerOfValueWithout(stage, watch, B);
+      await stage.write([A], ONE_ACK, "delete");
+      // The new tombstone becomes part of a run.
+      await stage.list(A, { level: "one" });
+      const silent = watch.silence(C);
+      watch.startOver(reader);
+      await untilMark(stage, reader);
+      await startOverWithout(stage, watch, reader, A, silent);
+    }),
+  },
+  {
+    // Only A has a value. The pass hears A and B, which has no row.
+    name: "watch-state-at-one-owner",
+    owners: OWNERS,
+    world: watchWorld(),
+    play: withReaders(async (stage, watch) => {
+      await stage.write([B, C]);
+      const reader = await returningReader(stage, watch);
+      const key = stage.world.ledger.key("key-1");
+      await stage.write([A], ONE_ACK, "put", { key });
+      await stage.write([A], ONE_ACK);
+      const silent = watch.silence(C);
+      watch.startOver(reader);
+      await untilMark(stage, reader);
+      await startOverWithout(stage, watch, reader, A, silent);
+    }),
+  },
+  {
+    // The pages of a pass are slow, and the hub's polls tell a newer value before they arrive.
+    name: "watch-state-after-poll",
+    owners: OWNERS,
+    world: watchWorld(),
+    play: withReaders(async (stage, watch) => {
+      await watch.writeKeys(0);
+      const reader = await returningReader(stage, watch);
+      const pages = stage.traffic.hold(responses(statePages(...OWNERS)));
+      watch.startOver(reader);
+      await stage.until("the sources have responded", () => pages.met() >= OWNERS.length);
+      await untilPut(stage, reader, () => watch.writeKeys(0));
+      pages.lift();
+      await untilMark(stage, reader);
+    }),
+  },
+  {
+    // The hub's read of a value ends after the pass has found a newer one.
+    name: "watch-state-during-read",
+    owners: OWNERS,
+    world: watchWorld(),
+    play: withReaders(async (stage, watch) => {
+      const { traffic } = stage;
+      const reader = await returningReader(stage, watch);
+      const pages = await beginSlowState(stage, watch, reader);
+      traffic.hold(polls(B, C));
+      const read = traffic.hold(responses(confirms(...OWNERS)));
+      await watch.writeKeys(0);
+      await stage.until("the owners have responded", () => read.met() >= OWNERS.length);
+      traffic.hold(polls(A));
+      await watch.writeKeys(0);
+      pages.lift();
+      await watch.moment();
+      read.lift();
+      await watch.moment();
+      await untilMark(stage, reader);
+    }),
+  },
+  {
+    // Polled rows with a value arrive after the pass has told a newer one.
+    name: "watch-state-before-polls",
+    owners: OWNERS,
+    world: watchWorld(),
+    play: withReaders(async (stage, watch) => {
+      const reader = await returningReader(stage, watch);
+      const pages = await beginSlowState(stage, watch, reader);
+      await stage.allow(undefined, POLL_OVER_MS);
+      const rows = stage.traffic.hold(responses(polls(...OWNERS)));
+      await watch.writeKeys(0, 0);
+      pages.lift();
+      await untilMark(stage, reader);
+      rows.lift();
+      await watch.catchUp();
     }),
   },
 ] as const satisfies readonly Schedule[];

@@ -1,8 +1,10 @@
-/** Each condition for omitting a dead key from the state of a watch (docs/internals/watch.md), left out once. */
+/** Each condition under which the state of a watch needs no read of a key (docs/internals/watch.md), left out once. */
 import type { Mutation } from "./mutation.ts";
 
 const DEAD_KEYS = "src/replication/watch/dead-keys.ts";
 const DISPATCHER = "src/replication/watch/dispatcher.ts";
+const PAGED = "src/replication/watch/paged-rows.ts";
+const STATE = "src/replication/watch/changes-state.ts";
 
 const BUGS: readonly Mutation[] = [
   {
@@ -107,8 +109,58 @@ const BUGS: readonly Mutation[] = [
   },
 ];
 
-export const DEAD_KEY_MUTATIONS: readonly Mutation[] = BUGS.map((bug) => ({
-  ...bug,
-  name: `watch, dead keys: ${bug.name}`,
-  rule: "Watch rule 24",
-}));
+const STATE_BUGS: readonly Mutation[] = [
+  {
+    name: "a run is skipped although it has rows that are not settled",
+    rule: "Watch rule 29",
+    schedule: "watch-dead-after-settled",
+    file: STATE,
+    find: "settled === 0 || sequence > settled)",
+    replace: "settled === 0)",
+  },
+  {
+    name: "a live row is left out because it is settled",
+    rule: "Watch rule 29",
+    schedule: "watch-dead-after-settled",
+    file: STATE,
+    find: "return !isSkippable(r, range.namespace, row, deadAtMs);",
+    replace: "return false;",
+  },
+  {
+    name: "a minority's row is told without a write-back",
+    rule: "Watch rule 30",
+    schedule: "watch-state-at-one-owner",
+    file: PAGED,
+    find: " || !isHeld(owners.reads) || !owners.writes.every(isHeld)",
+    replace: "",
+  },
+  {
+    name: "a page's row is told after a newer state",
+    rule: "Watch rule 30",
+    schedule: "watch-state-after-poll",
+    file: DISPATCHER,
+    find: "this.polledRows.noteShared(key);",
+    replace: "",
+  },
+  {
+    name: "a page's row is told while the key is being read",
+    rule: "Watch rule 30",
+    schedule: "watch-state-during-read",
+    file: DISPATCHER,
+    find: "vouchers.size === 0 || this.#queues.has(key.id)",
+    replace: "vouchers.size === 0",
+  },
+  {
+    name: "polled rows outlive a page's row",
+    rule: "Watch rule 30",
+    schedule: "watch-state-before-polls",
+    file: DISPATCHER,
+    find: "this.polledRows.noteResult(named.key);",
+    replace: "",
+  },
+];
+
+export const DEAD_KEY_MUTATIONS: readonly Mutation[] = [
+  ...BUGS.map((bug) => ({ ...bug, name: `watch, dead keys: ${bug.name}`, rule: "Watch rule 24" })),
+  ...STATE_BUGS.map((bug) => ({ ...bug, name: `watch, state: ${bug.name}` })),
+];

@@ -1,6 +1,7 @@
 /** What dead keys cost a watch, on whole nodes in virtual time. */
 import { afterEach, describe, expect, spyOn, test } from "bun:test";
 import { PageRows } from "../../../../src/replication/watch/changes-rows.ts";
+import { RowReader } from "../../../../src/storage/rows/row-reader.ts";
 import { WatchCluster } from "../../../support/watch-cluster.ts";
 
 const namespace = "aged";
@@ -13,6 +14,48 @@ function batch(count: number, prefix: string, op: object): Promise<Response> {
   const ops = Array.from({ length: count }, (_, at) => ({ ...op, key: prefix + at }));
   return c.send("POST", `/v1/batch/${namespace}`, { ops });
 }
+
+/** Opens and closes a mirror's watch. `rows`: the rows that the sources have read for it. */
+async function state(): Promise<{ news: string[]; rows: number }> {
+  const spies = [spyOn(RowReader.prototype, "scan"), spyOn(RowReader.prototype, "scanHeads")];
+  try {
+    const reader = await c.watch("state=true&expiries=false", { namespace, accept });
+    await reader.close();
+    const found = spies.flatMap(({ mock }) => mock.results.map(({ value }) => value));
+    const rows = (found as { rows: unknown[] }[]).flatMap((slice) => slice.rows);
+    return { news: reader.news(), rows: rows.length };
+  } finally {
+    for (const spy of spies) spy.mockRestore();
+  }
+}
+
+test("a state takes small values from its pages, and reads only the others", async () => {
+  c = await WatchCluster.start(3);
+  await c.send("PUT", `/v1/namespaces/${namespace}`, {});
+  await batch(300, "small", { op: "put", value: btoa("v") });
+  await c.send("PUT", `/v1/kv/${namespace}/wide`, "w".repeat(300_000));
+  await c.pass(100);
+  const reader = await c.watch("state=true&values=true", { namespace, accept });
+  const values = reader.of("put").map(({ data }) => data["value"] ?? null);
+  expect(values).toEqual([...Array.from({ length: 300 }, () => btoa("v")), null]);
+  expect(await c.metric("watch_reads_total")).toBe(1);
+});
+
+test("dead keys that only a source without a settled position names cost no read each", async () => {
+  c = await WatchCluster.start(3);
+  await c.send("PUT", `/v1/namespaces/${namespace}`, {});
+  await batch(100, "gone", { op: "put", value: "dg==" });
+  await c.pass(100);
+  await batch(100, "gone", { op: "delete" });
+  await c.pass(100);
+  c.nodes.silent.add(2);
+  await state();
+  c.nodes.silent.clear();
+  await c.pass(3_000);
+  expect((await state()).news).toEqual(["reset"]);
+  expect(await c.metric("watch_reads_total")).toBe(0);
+  expect(await state()).toEqual({ news: ["reset"], rows: 0 });
+});
 
 describe.each([
   ["plain keys", {}, { op: "put", value: "dg==", ttl: 4 }],
@@ -52,7 +95,31 @@ describe.each([
       c.nodes.silent.add(2);
     }
     c.nodes.silent.clear();
-    expect(await c.metric("watch_reads_total")).toBe(2);
+    // The pages of a state replace the reads of the other kinds.
+    expect(await c.metric("watch_reads_total")).toBe(
+      "kind" in settings && settings.kind === "atomic" ? 2 : 0,
+    );
+  });
+
+  test("a repeated state scans no dead row that an earlier one has met", async () => {
+    await start(3, 40);
+    await batch(1, "keep", write);
+    const remove = async (prefix: string): Promise<void> => {
+      await batch(20, prefix, write);
+      await c.pass(100);
+      await batch(20, prefix, { op: "delete" });
+      await c.pass(100);
+    };
+    await remove("removed");
+    const kept = { news: ["reset", "put keep0"] };
+    expect(await state()).toEqual({ ...kept, rows: 3 * 61 });
+    expect(await state()).toEqual({ ...kept, rows: 3 });
+    await remove("removedz");
+    expect(await state()).toEqual({ ...kept, rows: 3 * 21 });
+    expect(await state()).toEqual({ ...kept, rows: 3 });
+    c.nodes.silent.add(2);
+    expect(await state()).toEqual({ ...kept, rows: 2 });
+    c.nodes.silent.clear();
   });
 
   test("watchers share one scan for all expiries", async () => {
