@@ -64,9 +64,10 @@ function putRow(name: string, namespace: string, kind: "plain" | "atomic", bytes
 }
 
 function pairOfPuts(): string {
+  const value = btoa(VALUE);
   const first = below(USUAL_KEYS);
   const second = (first + 1 + below(USUAL_KEYS - 1)) % USUAL_KEYS;
-  const ops = [first, second].map((index) => ({ op: "put", key: `key-${index}`, text: VALUE }));
+  const ops = [first, second].map((index) => ({ op: "put", key: `key-${index}`, value }));
   return JSON.stringify({ ops });
 }
 
