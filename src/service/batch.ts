@@ -69,8 +69,6 @@ export interface BatchSource<Result> extends Arrival {
   readonly mayEndLate?: true;
   /** Gets whose results would make the response larger are refused. It cannot raise BATCH_BYTES_MAX. */
   readonly responseBytesMax?: number | undefined;
-  /** By key: what was just read on the terms of `reads`. The key's first get returns it. */
-  readonly found?: Map<string, GetFound>;
   /** For the log. */
   readonly requestId?: string;
   /** Receives all operations, and reports the size of the request. The interface limits both. */
@@ -196,14 +194,13 @@ class BatchRun<Result> {
   /** The keys of writes that may still take effect. A later operation on such a key could overtake the write. */
   readonly #unsettledKeys = new Set<string>();
   /** By key: what a touch that wrote nothing has read. If the next operation is a get, it takes no round trip. */
-  readonly #justRead: Map<string, GetFound>;
+  readonly #justRead = new Map<string, GetFound>();
 
   constructor(parts: ServiceParts, batch: Batch<Result>) {
     this.#parts = parts;
     this.#batch = batch;
     this.#timeSlice = new TimeSlice(parts.env.clock);
     this.#session = batch.session;
-    this.#justRead = batch.source.found ?? new Map();
     const { responseBytesMax = BATCH_BYTES_MAX } = batch.source;
     this.#responseBytesMax = Math.min(responseBytesMax, BATCH_BYTES_MAX);
   }

@@ -99,6 +99,11 @@ class Running<Op extends Operation = Operation> {
     return this.#parts.limiter.chargeUpTo(this.operation, count);
   }
 
+  /** For a list: counts a value that came with its scans as a get. */
+  countRead(this: Running<ListOperation>): void {
+    this.#usage?.count("get", undefined);
+  }
+
   assertRunning(): void {
     assert(!this.#hasEnded, "an operation does no work after its end");
   }

@@ -1,15 +1,16 @@
-/** Lists one page of keys, and then reads their values as a batch that is a part of the list. */
+/** Lists one page of keys with values. Those that did not come with the scans are read as a batch within the list. */
 import { VALUES_PAGE_BYTES } from "../core/base/limits.ts";
 import type { Session } from "../core/records/session.ts";
 import type { ListedKey } from "../replication/replica/requests.ts";
 import { type ItemOutcome, runBatch } from "./batch.ts";
 import type { Running } from "./entry.ts";
 import type { ListInput } from "./inputs.ts";
-import { listPage } from "./list.ts";
+import { listPage, type Page } from "./list.ts";
 import type { ListOperation } from "./operation.ts";
 import type { Read } from "./outcomes.ts";
 import type { ServiceParts } from "./parts.ts";
 import { Refusal } from "./refusal.ts";
+import { TimeSlice } from "./time-slice.ts";
 
 export interface ValueRenderer<Item> {
   /** A key without its value, which is too large for the page. */
@@ -42,9 +43,11 @@ export async function listValues<Item>(
   const last = keys.at(-1);
   const tooLarge = last !== undefined && last.valueBytes > VALUES_PAGE_BYTES ? last : null;
   const operations = keys
-    .filter((key) => key !== tooLarge)
+    .filter((key) => key !== tooLarge && key.found === undefined)
     .map(({ name }) => ({ kind: "get", key: name }) as const);
   const leftOut = new Set<string>();
+  const render = renderWithin(renderer, leftOut);
+  const carried = await renderCarried(parts, running, page, keys, render);
   const source = {
     // A weaker read than the list could miss a listed key.
     reads: {
@@ -53,9 +56,8 @@ export async function listValues<Item>(
       conflict: input.conflict ?? null,
     },
     receive: () => Promise.resolve({ operations, bytes: 0 }),
-    found: new Map(keys.flatMap(({ name, found }) => (found ? [[name, found] as const] : []))),
     valueCost: () => 0,
-    render: renderWithin(renderer, leftOut),
+    render,
   };
   const { namespace, permit, client } = running.operation;
   const batch = {
@@ -67,7 +69,10 @@ export async function listValues<Item>(
   const waitedMs = Math.ceil(clock.monotonicMs() - startMs);
   const done = await runBatch(parts, running, permit, batch, waitedMs);
   const { session } = done;
-  const results = [...done.results];
+  const fetched = done.results.values();
+  const results: (Item | Refusal | null)[] = keys
+    .filter((key) => key !== tooLarge)
+    .map((key, at) => (key.found === undefined ? fetched.next().value : carried[at]) ?? null);
   const isItem = (one: Item | Refusal | null): one is Item =>
     one !== null && !(one instanceof Refusal);
   const refusal = results.find((one) => one instanceof Refusal);
@@ -81,6 +86,28 @@ export async function listValues<Item>(
   const end = count < page.keys.length ? keys[count - 1] : undefined;
   const cursor = end === undefined ? page.cursor : page.cursorAfter(end.name);
   return { kind: "page", items: results.filter(isItem), cursor, session };
+}
+
+/** By the index of the key. The list has checked the permission to read, and has paid for these values. */
+async function renderCarried<Result>(
+  parts: ServiceParts,
+  running: Running<ListOperation>,
+  { view: { entry, settings } }: Page,
+  keys: readonly ListedKey[],
+  render: (read: Read) => Result,
+): Promise<readonly Result[]> {
+  const { permit, namespace, client } = running.operation;
+  const timeSlice = new TimeSlice(parts.env.clock);
+  const results: Result[] = [];
+  for (const [at, { name, found }] of keys.entries()) {
+    if (found === undefined) continue;
+    if (timeSlice.shouldPause) await timeSlice.pause();
+    running.countRead();
+    const operation = { kind: "get", permit, namespace, key: name, client, valueBytes: 0 } as const;
+    const target = { operation, key: found.key, entry, settings, session: null, deferred: null };
+    results[at] = render({ kind: "read", target, found, session: null });
+  }
+  return results;
 }
 
 /** A key without its value ends its page, so that a client that fetches the value holds only one such at a time. */

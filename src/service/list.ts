@@ -1,4 +1,4 @@
-/** Lists one page of keys in byte order. */
+/** Lists or counts one page of keys in byte order. */
 import type { Permit } from "../core/access/permit.ts";
 import { compareBytes, utf8Encode } from "../core/base/bytes.ts";
 import { successorOfPrefix } from "../core/base/key-range.ts";
@@ -17,16 +17,25 @@ import {
   checkCount,
   closedMeanwhile,
   findOpenNamespace,
+  type NamespaceView,
   sessionOf,
 } from "./targets.ts";
 
 export interface Page {
   readonly kind: "page";
+  readonly view: NamespaceView;
   readonly keys: readonly ListedKey[];
   /** Sealed; null after the last page. */
   readonly cursor: string | null;
   /** The cursor of a page that ends early, with this key. */
   readonly cursorAfter: (key: string) => string;
+}
+
+export interface CountedPage {
+  readonly kind: "count";
+  readonly count: number;
+  /** As of a list, which can also continue from it. */
+  readonly cursor: string | null;
 }
 
 type Bounds = Pick<CursorRange, "start" | "end">;
@@ -69,7 +78,8 @@ export async function listPage(
 ): Promise<Page> {
   const { permit, namespace, start, end, withValues } = running.operation;
   const session = sessionOf(parts, input);
-  const { entry, settings } = await findOpenNamespace(parts, permit, namespace, running);
+  const view = await findOpenNamespace(parts, permit, namespace, running);
+  const { entry, settings } = view;
   const range = { namespace: entry.id, start, end, reverse: input.reverse ?? false };
   const asked = input.limit ?? LIST_LIMIT_MAX;
   checkCount("limit", asked, LIST_LIMIT_MAX);
@@ -79,13 +89,11 @@ export async function listPage(
   const level = input.consistency ?? "quorum";
   if (entry.kind === "atomic") checkAtomicConsistency(level, "r");
   const conflict = input.conflict ?? settings.conflict;
-  // An empty cursor means the first page, so that client loops need no special case.
-  const cursor = input.cursor ?? "";
-  let lastKey = cursor === "" ? FIRST : parts.sealer.readCursor(range, cursor);
+  let lastKey = lastKeyOf(parts, range, input);
   const keys: ListedKey[] = [];
   for (;;) {
     const rest = rangeAfter(range, lastKey);
-    if (rest.end !== null && compareBytes(rest.start, rest.end) >= 0) break;
+    if (isEmpty(rest)) break;
     const outcome = await parts.store.list({
       namespace: entry,
       start: rest.start,
@@ -107,10 +115,52 @@ export async function listPage(
     lastKey = outcome.lastKey ?? lastKey;
     const next = parts.sealer.ofCursor(range, lastKey);
     if (keys.length >= limit || input.wantsMore?.(keys.length, next) !== true) {
-      return { kind: "page", keys, cursor: next, cursorAfter };
+      return { kind: "page", view, keys, cursor: next, cursorAfter };
     }
   }
-  return { kind: "page", keys, cursor: null, cursorAfter };
+  return { kind: "page", view, keys, cursor: null, cursorAfter };
+}
+
+/** The node chooses how far a page reaches. @throws Refusal */
+export async function countPage(
+  parts: ServiceParts,
+  running: Running<ListOperation>,
+  input: ListInput,
+): Promise<CountedPage> {
+  const { permit, namespace, start, end } = running.operation;
+  const session = sessionOf(parts, input);
+  const { entry, settings } = await findOpenNamespace(parts, permit, namespace, running);
+  const range = { namespace: entry.id, start, end, reverse: false };
+  const level = input.consistency ?? "quorum";
+  if (entry.kind === "atomic") checkAtomicConsistency(level, "r");
+  const conflict = input.conflict ?? settings.conflict;
+  const rest = rangeAfter(range, lastKeyOf(parts, range, input));
+  if (isEmpty(rest)) return { kind: "count", count: 0, cursor: null };
+  const outcome = await parts.store.count({
+    namespace: entry,
+    start: rest.start,
+    end: rest.end,
+    level,
+    conflict,
+    timeoutMs: running.leftMs(parts.requestTimeoutMs),
+    session,
+  });
+  const closed = closedMeanwhile(parts.membership, entry, permit, false);
+  if (closed !== null) throw closed;
+  if (outcome.status !== "ok") throw refusalOfFailure(outcome, entry.name);
+  const { count, lastKey } = outcome;
+  running.noteFill(lastKey === null ? Math.min(1, count / LIST_LIMIT_MAX) : 1);
+  return { kind: "count", count, cursor: lastKey && parts.sealer.ofCursor(range, lastKey) };
+}
+
+/** An empty cursor means the first page, so that client loops need no special case. @throws Refusal */
+function lastKeyOf({ sealer }: ServiceParts, range: CursorRange, input: ListInput): Uint8Array {
+  const cursor = input.cursor ?? "";
+  return cursor === "" ? FIRST : sealer.readCursor(range, cursor);
+}
+
+function isEmpty({ start, end }: Bounds): boolean {
+  return end !== null && compareBytes(start, end) >= 0;
 }
 
 function boundsOf(input: ListInput): Bounds {

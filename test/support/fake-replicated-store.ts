@@ -25,6 +25,8 @@ import { valueFields } from "../../src/replication/replica/replica.ts";
 import type { ReplicatedStore } from "../../src/replication/replica/replicated-store.ts";
 import type {
   BulkWork,
+  CountOutcome,
+  CountRequest,
   Explanation,
   Failure,
   GetFound,
@@ -132,6 +134,14 @@ export class FakeReplicatedStore implements ReplicatedStore {
   list(request: ListRequest): Promise<ListOutcome> {
     this.lists.push(request);
     return this.#respond(() => this.#page(request));
+  }
+
+  count(request: CountRequest): Promise<CountOutcome> {
+    return this.list({ ...request, reverse: false, limit: 1000 }).then((page) =>
+      page.status === "ok"
+        ? { status: "ok", count: page.keys.length, lastKey: page.lastKey }
+        : page,
+    );
   }
 
   beginValue(): UploadWriter {

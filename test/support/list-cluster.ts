@@ -22,6 +22,12 @@ export interface Listed {
   readonly rows: number;
 }
 
+export interface Counted extends Pick<Listed, "failure" | "rows"> {
+  readonly count: number;
+  readonly pages: number;
+  readonly tallies: number;
+}
+
 export interface ListOptions extends Partial<ListRequest> {
   readonly at?: FakeNode;
   readonly prefix?: string;
@@ -75,6 +81,27 @@ export class ListCluster extends ReplicationCluster {
   /** These nodes refuse connections. Gossip has not noticed it. */
   kill(...nodes: readonly FakeNode[]): void {
     this.drop = (_from, to) => (nodes.some(({ id }) => id === to) ? "refuse" : "deliver");
+  }
+
+  /** Follows the cursor of a count to its end. `rows` is the number of rows that were merged. */
+  async count(options: ListOptions = {}): Promise<Counted> {
+    const { at = this.node(0), prefix = "", ...terms } = options;
+    const { counters } = at.replication;
+    const before = { ...counters };
+    let start = utf8Encode(prefix);
+    const range = { namespace: this.namespace, end: successorOfPrefix(start) };
+    const request = { ...range, conflict: "majority", timeoutMs: 5_000, session: null } as const;
+    for (let count = 0, pages = 1; ; pages++) {
+      const page = await this.settle(at.coordinator.count({ ...request, ...terms, start }));
+      if (page.status === "ok") count += page.count;
+      if (page.status === "ok" && page.lastKey !== null) {
+        start = keyAfter(page.lastKey);
+        continue;
+      }
+      const rows = counters.listRows - before.listRows;
+      const tallies = counters.listTallies - before.listTallies;
+      return { count, pages, rows, tallies, failure: page.status === "ok" ? null : page };
+    }
   }
 
   /** Follows the cursor until the list is complete, has failed, or has `pagesMax` pages. */

@@ -435,7 +435,7 @@ export class Client implements GyreClient {
   }
 
   count(options: CountOptions = {}): Promise<number> {
-    return countKeys(this.#defaults, this, options);
+    return countKeys(this.#defaults, this, this, options);
   }
 
   deleteAll(options: DeleteAllOptions = {}): Promise<number> {

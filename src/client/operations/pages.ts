@@ -78,6 +78,29 @@ export async function requestPage(
   return { ...page, keys: page.keys.map((key) => ({ ...key, name: ownKey(prefix, key.name) })) };
 }
 
+export interface CountedPage extends Pick<ListPage, "cursor"> {
+  readonly count: number;
+}
+
+/** Null if the count cannot go on this way: its cursor has expired, or the node runs 0.8 and can only list. */
+export async function requestCount(
+  defaults: Defaults,
+  sender: Requester,
+  options: ListPageOptions,
+): Promise<CountedPage | null> {
+  const { prefix, numbers } = defaults;
+  const namespace = options.namespace ?? defaults.namespace;
+  const request = listRequest(namespace, prefix ? withWholeRange(prefix, options) : options, true);
+  try {
+    const response = await inNamespace(sender.send(request), defaults.kindOf(namespace), request);
+    return readJson(response, numbers, "keys") as CountedPage;
+  } catch (error) {
+    if (!isOwnGyreError(error, limitsOf(options))) throw error;
+    if (error.code === "invalid_cursor" || /Unknown .*"count"/.test(error.message)) return null;
+    throw error;
+  }
+}
+
 /** A node lists only keys with `prefix`, whatever the bounds are. */
 function withWholeRange(prefix: string, options: ListPageOptions): ListPageOptions {
   const whole = (bound: string | undefined) => (bound === undefined ? bound : prefix + bound);
@@ -85,7 +108,7 @@ function withWholeRange(prefix: string, options: ListPageOptions): ListPageOptio
   return { ...options, prefix: whole(options.prefix ?? ""), start: whole(start), end: whole(end) };
 }
 
-function listRequest(namespace: string, options: ListPageOptions): Outgoing {
+function listRequest(namespace: string, options: ListPageOptions, count?: true): Outgoing {
   const query = pick(
     options,
     "prefix",
@@ -100,6 +123,7 @@ function listRequest(namespace: string, options: ListPageOptions): Outgoing {
   const target = withQuery(namespacePath("keys", namespace), {
     ...query,
     values: options.values ? true : undefined,
+    count,
   });
   return {
     method: "GET",

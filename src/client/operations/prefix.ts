@@ -12,30 +12,43 @@ import type {
   GyreClient,
   ListPageOptions,
 } from "../contract/types.ts";
-import { limitsOf, pick, pickKnown } from "../encoding/inherited.ts";
+import { limitsOf, pick, pickKnown, withInherited } from "../encoding/inherited.ts";
 import { mayBeExecuted } from "../transport/failures.ts";
+import type { Requester } from "../transport/request.ts";
 import { unlessAborted } from "../transport/signals.ts";
 import type { Defaults } from "./defaults.ts";
 import { deleteKeys, retryOn, withRetry } from "./deletion.ts";
 import { afterWrite, isOwnError } from "./own-errors.ts";
 import { BULK_SHARE, type Time } from "./pace.ts";
-import { pagesOf } from "./pages.ts";
+import { pagesOf, requestCount, withPageSize } from "./pages.ts";
 import { RateLimitCache } from "./rate-limit-cache.ts";
 
 export async function countKeys(
   defaults: Defaults,
   client: GyreClient,
+  sender: Requester,
   options: CountOptions,
 ): Promise<number> {
-  const { range, listPage } = startJob(defaults, client, options);
+  const { range, listPage, beforePage } = startJob(defaults, client, options);
   refuseUnknown("count", options, COUNT_OPTIONS);
   checkBounds("count", range);
-  let count = 0;
-  for await (const { keys } of pagesOf(range, listPage)) {
-    count += keys.length;
-    await options.onProgress?.(count);
+  let counted = 0;
+  for (let wanted = withPageSize(range); ;) {
+    await beforePage();
+    const page = await requestCount(defaults, sender, wanted);
+    if (page === null) break;
+    counted += page.count;
+    await options.onProgress?.(counted);
+    if (page.cursor === undefined) return counted;
+    wanted = { ...withInherited(wanted), cursor: page.cursor };
   }
-  return count;
+  // Only a list knows its last key, from which it can outlast a cursor. So it begins again.
+  let listed = 0;
+  for await (const { keys } of pagesOf(range, listPage)) {
+    listed += keys.length;
+    if (listed >= counted) await options.onProgress?.(listed);
+  }
+  return listed;
 }
 
 export async function deleteRange(
@@ -124,10 +137,13 @@ function startJob(
     rateLimit.refresh(operations, limitsOf(range));
   const pace = rateLimit.pace(BULK_SHARE);
   let pages = 0;
-  const listPage = async (wanted: ListPageOptions) => {
+  const beforePage = async (): Promise<void> => {
     await refresh(++pages);
     await pace.turn(1);
+  };
+  const listPage = async (wanted: ListPageOptions) => {
+    await beforePage();
     return await client.listPage(wanted);
   };
-  return { range, listPage, time, pace, refresh };
+  return { range, listPage, beforePage, time, pace, refresh };
 }

@@ -102,6 +102,7 @@ export function keySchemas({ text, int, number, flag, any } = primitives()) {
         ...optional({ metadataText, contentType: text, etag: text, context: text, revision: int }),
         ...optional({ siblingCount: int, siblings }),
       }),
+      count: int.describe("With count=true, which leaves `keys` empty.").optional(),
       complete: flag,
       cursor: text.optional(),
     }),

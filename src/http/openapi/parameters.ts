@@ -146,6 +146,11 @@ export const PARAMETERS: Json = {
     "Include each key's value, up to 4 MiB on a page. Needs `read`.",
     BOOLEAN,
   ),
+  listCount: query(
+    "count",
+    "Return the number of a page's keys instead of the keys. Not with `limit`, `reverse` or `values`.",
+    BOOLEAN,
+  ),
   values: query("values", "Include values of up to 256 KiB, in base64.", BOOLEAN),
   beat: query("beat", "Seconds between `sync` events.", {
     ...COUNT,

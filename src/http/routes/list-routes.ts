@@ -1,4 +1,4 @@
-/** `GET /v1/keys/{ns}`: one page of keys in byte order, with or without their values. */
+/** `GET /v1/keys/{ns}`: one page of keys in byte order, with or without their values, or their number. */
 import type { Permit } from "../../core/access/permit.ts";
 import { LIST_LIMIT_MAX } from "../../core/base/limits.ts";
 import type { ListedKey } from "../../replication/replica/requests.ts";
@@ -35,6 +35,7 @@ export const LIST_OPTIONS = [
   "consistency",
   "conflict",
   "values",
+  "count",
 ] as const;
 
 export const LIST_ROUTE: Route = {
@@ -60,6 +61,7 @@ export const LIST_ROUTE: Route = {
       "listConsistency",
       "conflict",
       "listValues",
+      "listCount",
       "session",
       "timeout",
       "cluster",
@@ -79,12 +81,26 @@ function listHandler(parts: KeyParts): KeyHandler {
   return async (req, permit) => {
     const query = parseQuery(req.query, LIST_OPTIONS);
     const input = listInput(req, query);
+    if (parseBoolean(query, "count") === true) return await countKeys(parts, req, permit, query);
     if (parseBoolean(query, "values") === true) return await listValues(parts, req, permit, input);
     const page = await parts.deps.service.list(permit, input);
     if (page.kind === "refused") return problemResponse(req, page);
     const keys = page.keys.map((key) => listedJson(key, JSON_FIELDS));
     return jsonResponse(req, 200, pageJson(keys, page.cursor));
   };
+}
+
+async function countKeys(
+  parts: KeyParts,
+  req: HttpRequest,
+  permit: Permit,
+  query: Query,
+): Promise<Response> {
+  const other = ["reverse", "limit", "values"].find((name) => query.has(name));
+  if (other !== undefined) throw invalid(`Cannot take ${other}= with count=true: leave it out`);
+  const page = await parts.deps.service.count(permit, listInput(req, query));
+  if (page.kind === "refused") return problemResponse(req, page);
+  return jsonResponse(req, 200, { count: page.count, ...pageJson([], page.cursor) });
 }
 
 async function listValues(

@@ -22,8 +22,10 @@ export function mayCarryValues({ wantsValues, namespace, session }: ListRequest)
 export class ValueSenders {
   readonly #senders: CoverTally;
 
-  constructor(cover: Cover) {
+  /** @param kept earlier scans whose rows are still being merged. */
+  constructor(cover: Cover, kept: readonly { node: NodeId; rows: readonly ScanRow[] }[]) {
     this.#senders = new CoverTally({ ...cover, needed: cover.needed.map(() => 1) });
+    for (const { node, rows } of kept) if (rows.some(({ body }) => body)) this.#senders.add(node);
   }
 
   /** True if the node is needed, and then counts it as a sender. */

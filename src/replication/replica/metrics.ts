@@ -8,6 +8,7 @@ export const COUNTED = {
   listScans: ["list_scans", "Scans that this node requested for lists, its own included."],
   listContinuations: ["list_continuations", "Of those scans, the ones of a node that ran out."],
   listRows: ["list_rows", "Rows that those scans returned."],
+  listTallies: ["list_tallies", "Tallies that this node requested for counts, its own included."],
   forwards: ["forwards", "Puts forwarded to an owner."],
   counterAdds: ["counter_adds", "Adds to counters that this node coordinated."],
   counterShares: ["counter_shares", "Of those adds, the ones that began a new share."],

@@ -7,6 +7,8 @@ import type {
   BulkWork,
   ChangeOutcome,
   ChangeRequest,
+  CountOutcome,
+  CountRequest,
   Explanation,
   GetOutcome,
   GetRequest,
@@ -35,6 +37,7 @@ export interface ReplicatedStore {
   /** REQUIRES: the namespace is atomic. */
   getTogether(request: GetTogetherRequest): Promise<GetTogetherOutcome>;
   list(request: ListRequest): Promise<ListOutcome>;
+  count(request: CountRequest): Promise<CountOutcome>;
   /** Starts the operations in order, a slice at a time. Resolves when each has ended or was skipped. */
   inSlices(work: BulkWork): Promise<void>;
   /** A client has sent a single get, put or delete. Slices stay small for a while, to keep the next ones fast. */

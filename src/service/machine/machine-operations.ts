@@ -89,6 +89,7 @@ export class MachineOperations {
       transact: (request) => store.transact(request),
       getTogether: (request) => store.getTogether(request),
       list: (request) => store.list(request),
+      count: (request) => store.count(request),
       inSlices: (work) => store.inSlices(work),
       noteSingleRequest: () => store.noteSingleRequest(),
       beginValue: (key) => store.beginValue(key),

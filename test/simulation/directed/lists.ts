@@ -69,6 +69,28 @@ export const LIST_SCHEDULES = [
     },
   },
   {
+    // A misses a delete and a put. Then its clock is ahead of theirs.
+    name: "counts",
+    owners: [A, B, C],
+    world: { workload: { ...WORKLOAD, keys: 4 } },
+    async play(stage) {
+      const on = (index: number) => ({ key: stage.world.ledger.key(`key-${index}`) });
+      const countAll = async (wanted: number): Promise<void> => {
+        for (const node of [A, B, C]) await stage.count(node, wanted);
+      };
+      for (const index of [0, 1]) await stage.write([B, A, C], STRICT_READ, "put", on(index));
+      await countAll(2);
+      await stage.write([B, C], STRICT_READ, "delete", on(0));
+      await countAll(1);
+      await stage.write([B, C], STRICT_READ, "put", on(2));
+      await countAll(2);
+      await stage.write([B, A, C], STRICT_READ, "put", { ...on(3), ttlSeconds: 3 });
+      await countAll(3);
+      stage.world.node(A).jump(3_500);
+      await stage.count(A, 2);
+    },
+  },
+  {
     // With one copy on five nodes, another shard's owner rarely has the partition key.
     name: "narrow-lists",
     owners: null,

@@ -287,6 +287,15 @@ export class Stage {
     if (status !== 200) throw new Error(`A list at ${node} gets ${status}`);
   }
 
+  async count(node: number, wanted: number): Promise<void> {
+    let status: number | null = null;
+    this.workload.count({ key: this.key, node, wanted }, (given) => {
+      status = given;
+    });
+    await this.until("the client gets a count", () => status !== null);
+    if (status !== 200) throw new Error(`A count at ${node} gets ${status}`);
+  }
+
   hasRow(node: number): boolean {
     return this.world.node(node).rowOf(this.key) !== undefined;
   }

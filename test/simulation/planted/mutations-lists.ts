@@ -1,6 +1,7 @@
 /** Bugs in the quotas and continuations of lists, and in lists within a partition key. */
 import type { Mutation } from "./mutation.ts";
 
+const COUNT = "src/replication/list/count.ts";
 const GATHER = "src/replication/list/gather-scans.ts";
 const LIST = "src/replication/list/list.ts";
 const PAGE = "src/replication/list/list-page.ts";
@@ -19,8 +20,8 @@ export const LIST_MUTATIONS: readonly Mutation[] = [
     name: "lists: a node that ran out counts for its shards without being continued",
     schedule: "continued-lists",
     file: GATHER,
-    find: "else this.#accept(scan);",
-    replace: "this.#accept(hasRunOut(scan) ? { ...scan, more: false } : scan);",
+    find: "earlier.filter((scan) => !hasRunOut(scan));",
+    replace: "earlier.map((scan) => (hasRunOut(scan) ? { ...scan, more: false } : scan));",
   },
   {
     name: "lists: a continuation repeats the last key",
@@ -40,16 +41,17 @@ export const LIST_MUTATIONS: readonly Mutation[] = [
     name: "lists: a continuation loses the unmerged rows of the other nodes",
     schedule: "continued-lists",
     file: GATHER,
-    find: "else this.#accept(scan);",
-    replace: "else this.#accept({ ...scan, rows: [], consumed: 0, more: false });",
+    find: "earlier.filter((scan) => !hasRunOut(scan));",
+    replace:
+      "earlier.filter((scan) => !hasRunOut(scan)).map((scan) => ({ ...scan, rows: [], consumed: 0, more: false }));",
   },
   {
     name: "lists: a node whose continuation failed still counts",
     schedule: "continued-lists",
-    file: GATHER,
+    file: "src/replication/list/gather-cover.ts",
     find: "if (response === null || response.rebuilding) this.#giveUp(node);",
     replace:
-      "if (response === null && this.#ranOut.has(node)) this.#accept({ node, rows: [], more: false, consumed: 0 });\n" +
+      "if (response === null && this.#request.preferred?.has(node)) this.#accept({ node, rows: [], more: false, consumed: 0 });\n" +
       "else if (response === null || response.rebuilding) this.#giveUp(node);",
   },
   {
@@ -113,5 +115,40 @@ export const LIST_MUTATIONS: readonly Mutation[] = [
     file: ROWS,
     find: 'if (row.state !== "record" || !r.store',
     replace: 'if (row.state !== "record") return 0;\nif (!r.store',
+  },
+  {
+    name: "counts: one owner's tally decides a shard",
+    schedule: "counts",
+    file: COUNT,
+    find: "!shown.every((one) => areEqual(one, shown[0]))",
+    replace: "false",
+  },
+  {
+    name: "counts: a shard that one owner has no value in is agreed",
+    schedule: "counts",
+    file: COUNT,
+    find: "if (a === undefined || b === undefined) return a === b;",
+    replace: "if (a === undefined || b === undefined) return true;",
+  },
+  {
+    name: "counts: the agreed shards are lost beside a merged one",
+    schedule: "counts",
+    file: COUNT,
+    find: "count: agreed + listed.count",
+    replace: "count: listed.count",
+  },
+  {
+    name: "counts: the merge also counts the agreed shards",
+    schedule: "counts",
+    file: COUNT,
+    find: "isMost ? undefined : maskOf(disputed, scope.layout.partitions)",
+    replace: "undefined",
+  },
+  {
+    name: "counts: a tally lets no key expire",
+    schedule: "counts",
+    file: "src/replication/list/gather-tallies.ts",
+    find: "atMs: Math.floor(r.clock.nowForExpiryMs(request.session?.newestStamp))",
+    replace: "atMs: 1",
   },
 ];

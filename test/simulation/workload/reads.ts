@@ -149,6 +149,30 @@ export function listPage(
   });
 }
 
+/** Counts the key's namespace. REQUIRES: one page suffices, and no write is under way, so that `wanted` is exact. */
+export function countKeys(
+  { world, calls }: Desk,
+  { key, node, wanted }: { readonly key: KeyState; readonly node: number; readonly wanted: number },
+  onStatus: (status: number) => void,
+): void {
+  const op = calls.begin({
+    kind: "list",
+    key,
+    node,
+    terms: { query: "", needed: 0, strict: false },
+  });
+  const request = new Request(urlOf(node, `/v1/keys/${key.space}`, "count=true"));
+  calls.onGivenUp(op, () => onStatus(0));
+  calls.call([op], request, ({ status }, body) => () => {
+    calls.close(op, status === 200 ? "ok" : "fail", status, body.length);
+    onStatus(status);
+    if (status !== 200) return;
+    const { count, complete } = JSON.parse(body);
+    if (count === wanted && complete === true) return;
+    world.violate("lists", `count ${op.id} gives ${body}, but there are ${wanted} keys`);
+  });
+}
+
 function countPage({ world, stopped }: Desk, { key, range, level }: Listing, page: Page): void {
   if (level === "one") world.count("list at one");
   if (stopped || range.query === "") return;

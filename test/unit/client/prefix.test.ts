@@ -22,10 +22,10 @@ function open(keyCount: number, options: Partial<ClientOptions> = {}, padding = 
     sent: [] as string[],
     queries: new Set<string>(),
     /** A response in place of the usual one. */
-    intercept: (_route: string): Response | undefined => undefined,
+    intercept: (_route: string, _query?: URLSearchParams): Response | undefined => undefined,
     resultOf: (_key: string, _index: number): object => DELETED,
   };
-  const page = (from: number): object => {
+  const page = (from: number) => {
     const length = Math.min(PAGE_KEYS, keyCount - from);
     const keys = Array.from({ length }, (_, i) => ({ name: `k:${from + i}${padding}`, size: 1 }));
     const complete = from + length === keyCount;
@@ -38,11 +38,16 @@ function open(keyCount: number, options: Partial<ClientOptions> = {}, padding = 
     node.sent.push(body ? `${route} ${ops.length}` : route);
     node.queries.add(pathname + search.replace(/&cursor=\d+/, ""));
     const bodyOf = (): object => {
-      if (route === "keys") return page(Number(searchParams.get("cursor")));
+      if (route === "keys") {
+        const listed = page(Number(searchParams.get("cursor")));
+        return searchParams.has("count")
+          ? { ...listed, keys: [], count: listed.keys.length }
+          : listed;
+      }
       if (route === "batch") return { results: ops.map(({ key }, i) => node.resultOf(key, i)) };
       return { name: "default", kind: "plain", requestsPerSecondPerNode: node.rateLimit };
     };
-    return node.intercept(route) ?? Response.json(bodyOf());
+    return node.intercept(route, searchParams) ?? Response.json(bodyOf());
   };
   const world = {
     fetch,
@@ -220,6 +225,20 @@ describe("count", () => {
     expect(await client.count(options)).toBe(2_500);
     expect(progress).toEqual([1_000, 2_000, 2_500]);
     expect(node.sent).toEqual(["keys", "keys", "keys"]);
+  });
+
+  test.each([
+    ["runs 0.8", 400, "bad_request", 'Unknown query option "count": want one of prefix'],
+    ["finds the cursor expired", 422, "invalid_cursor", "The cursor is older than an hour"],
+  ])("lists the keys instead if a node %s", async (_, status, code, detail) => {
+    const { client, node } = open(2_500);
+    node.intercept = (_route, query) =>
+      query?.has("count") && query.get("cursor") === "2000"
+        ? Response.json({ type: "/docs#", code, detail }, { status })
+        : undefined;
+    const progress: number[] = [];
+    expect(await client.count({ onProgress: (n) => progress.push(n) })).toBe(2_500);
+    expect(progress).toEqual([1_000, 2_000, 2_000, 2_500]);
   });
 
   test("takes half of a rate limit after the first few pages", async () => {

@@ -105,6 +105,15 @@ export function diskSideTablesContract(name: string, makeFixture: () => DiskFixt
       expect(disk.scan({ ...range, reverse: false })).toMatchObject(
         first.map(({ body: _, ...head }) => head),
       );
+      for (const end of [null, utf8Encode("k1550")]) {
+        const inRange = rows.slice(10, end === null ? undefined : 550);
+        for (const reverse of [false, true]) {
+          const scan = { ...range, start: utf8Encode("k1010"), end, reverse };
+          const wanted = (reverse ? inRange.toReversed() : inRange).slice(0, 500);
+          expect(disk.scan({ ...scan, withBodies: true })).toEqual(wanted);
+          expect(disk.scan(scan)).toMatchObject(wanted.map(({ body: _, ...head }) => head));
+        }
+      }
     });
 
     test("long scans return every byte of short and long heads", () => {

@@ -165,6 +165,37 @@ test("lists that skip dead runs equal a plain model, between any writes and expi
   expect(runs).toBeGreaterThan(100);
 });
 
+test("counts equal a plain model, whichever shards the replicas agree on", async () => {
+  const seen = { unmerged: 0, partlyMerged: 0, paged: 0 };
+  const rowLimits = fc.constantFrom(1, 3, 1000);
+  // Most worlds have a lagging owner in most shards, and are then only listed.
+  const laggingKeys = fc.constantFrom(0, 1, 3, 40);
+  await fc.assert(
+    fc.asyncProperty(worlds, rowLimits, laggingKeys, async (drawn, rows, lagging) => {
+      const keys = drawn.keys.map((key, at) =>
+        at < lagging ? key : { ...key, lagging: "the same" as const },
+      );
+      const { prefix, fate, victim, victimScans } = drawn;
+      const cluster = clusterOf({ ...drawn, keys });
+      cluster.forceQuota(rows);
+      const { id } = cluster.node(1 + (victim % (cluster.nodes.length - 1)));
+      let requests = 0;
+      cluster.drop = (_from, to) => (to === id && requests++ >= victimScans ? fate : "deliver");
+      const live = keys.filter(({ name, state }) => state === "live" && name.startsWith(prefix));
+      // The second count skips the runs that the first has found.
+      for (let run = 0; run < 2; run++) {
+        const counted = await cluster.count({ prefix });
+        expect(counted).toMatchObject({ count: live.length, failure: null });
+        if (counted.rows === 0 && live.length > 1) seen.unmerged++;
+        if (counted.rows > 0 && counted.rows < live.length) seen.partlyMerged++;
+        if (counted.pages > 2) seen.paged++;
+      }
+    }),
+    { numRuns: 200 },
+  );
+  for (const times of Object.values(seen)) expect(times).toBeGreaterThan(3);
+});
+
 test.each([
   ["atomic", { kind: { kind: "atomic" } }],
   ["counters", COUNTERS],
@@ -183,6 +214,7 @@ test.each([
     }
     cluster.forceQuota(1);
     const listed = await cluster.list();
+    expect(await cluster.count()).toMatchObject({ count: names.length, rows: 0 });
     expect(listed.pages).toEqual([names]);
     expect(listed.continuations).toBeGreaterThan(0);
     expect((await cluster.list({ reverse: true })).pages).toEqual([names.toReversed()]);
