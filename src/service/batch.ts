@@ -7,7 +7,12 @@ import { concatBytes, isBytes } from "../core/base/bytes.ts";
 import { counted } from "../core/base/counted.ts";
 import { BATCH_BYTES_MAX, BATCH_UNSLICED_OPS_MAX, LARGE_VALUE_BYTES } from "../core/base/limits.ts";
 import type { Session } from "../core/records/session.ts";
-import type { ChangeOutcome, GetFound, PutOutcome } from "../replication/replica/requests.ts";
+import type {
+  ChangeOutcome,
+  GetFound,
+  PutOutcome,
+  PutRequest,
+} from "../replication/replica/requests.ts";
 import type { Patience } from "./admission/admission.ts";
 import { changeRequest, demandChanges, sendChange } from "./changes.ts";
 import { conditionsOf } from "./conditions.ts";
@@ -366,7 +371,10 @@ class BatchRun<Result> {
       received === null
         ? tombstone(parts.env, fields)
         : new PutDraft(parts, target, context, fields).complete(received);
-    const plain = Object.assign(head, { context, ifMatch, ifNoneMatch, content });
+    const plain: PutRequest = Object.assign(head, { context, ifMatch, ifNoneMatch, content });
+    const listed = received === null ? (fields.listed ?? null) : null;
+    if (listed !== null)
+      Object.assign(plain, { listed: parts.sealer.readContext(target.key, listed) });
     const request =
       target.entry.kind === "atomic" ? atomicPut(parts, target, plain, fields) : plain;
     refuseIfLate(request, this.#batch.source);

@@ -41,6 +41,8 @@ export interface KeyInput extends NamespaceInput, Arrival, RelayedClient {
 export interface WriteFields {
   /** A sealed causal context. Without one the write is blind. */
   readonly context?: string | null;
+  /** Only for a delete in a batch: the sealed context that a list has given for this purpose. */
+  readonly listed?: string | null;
   readonly ifMatch?: EntityTags | null;
   readonly ifNoneMatch?: EntityTags | null;
   readonly idempotencyKey?: string | null;
@@ -105,6 +107,8 @@ export interface ChangeInput extends KeyInput, ChangeFields {
 }
 
 export interface ListInput extends NamespaceInput {
+  /** Keys come with a context for their delete, where that spares it a read. */
+  readonly isForDelete?: boolean;
   /** `start` is inclusive and `end` exclusive, in either direction. A prefix narrows them further. */
   readonly prefix?: string | null;
   readonly start?: string | null;

@@ -1,9 +1,9 @@
 /** Lists or counts one page of keys in byte order. */
-import type { Permit } from "../core/access/permit.ts";
+import { mayUseKey, type Permit } from "../core/access/permit.ts";
 import { compareBytes, utf8Encode } from "../core/base/bytes.ts";
 import { successorOfPrefix } from "../core/base/key-range.ts";
 import { isKeyTooLong } from "../core/base/key-rules.ts";
-import { KEY_BYTES_MAX, LIST_LIMIT_MAX } from "../core/base/limits.ts";
+import { KEY_BYTES_MAX, LIST_LIMIT_MAX, TOKEN_ENTRIES_MAX } from "../core/base/limits.ts";
 import type { ListedKey } from "../replication/replica/requests.ts";
 import type { Running } from "./entry.ts";
 import { visibleKey } from "./hidden-totals.ts";
@@ -105,6 +105,7 @@ export async function listPage(
       timeoutMs: running.leftMs(parts.requestTimeoutMs),
       session,
       wantsValues: withValues,
+      isForDelete: input.isForDelete === true,
     });
     const closed = closedMeanwhile(parts.membership, entry, permit, false);
     if (closed !== null) throw closed;
@@ -119,6 +120,19 @@ export async function listPage(
     }
   }
   return { kind: "page", view, keys, cursor: null, cursorAfter };
+}
+
+/** The sealed context that spares the key's delete its read. Null if there is none, or the caller may not delete it. */
+export function listedContextOf(
+  { sealer }: ServiceParts,
+  permit: Permit,
+  { view }: Page,
+  { name, read }: ListedKey,
+): string | null {
+  if (read === undefined || !mayUseKey(permit, "write", view.entry.name, name)) return null;
+  // A token would leave some of the entries out.
+  if (read.record.context.length > TOKEN_ENTRIES_MAX) return null;
+  return sealer.ofRecord(read.key, read.record);
 }
 
 /** The node chooses how far a page reaches. @throws Refusal */

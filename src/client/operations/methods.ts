@@ -439,7 +439,7 @@ export class Client implements GyreClient {
   }
 
   deleteAll(options: DeleteAllOptions = {}): Promise<number> {
-    return deleteRange(this.#defaults, this, options);
+    return deleteRange(this.#defaults, this, this, options);
   }
 
   watch(options: WatchOptions = {}): AsyncGenerator<WatchEvent, void, void> {

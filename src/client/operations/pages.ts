@@ -63,40 +63,42 @@ function checkCount(name: string, count: number | undefined, min: number): void 
     throw cannotUse(`${count} as ${name}: want a whole number from ${min}`);
 }
 
+type ListMode = "count" | "forDelete";
+
 /** REQUIRES: the options come from `withPageSize`. */
 export async function requestPage(
   defaults: Defaults,
   sender: Requester,
   options: ListPageOptions,
+  mode?: ListMode,
 ): Promise<ListPage> {
   const { prefix, numbers } = defaults;
   const namespace = options.namespace ?? defaults.namespace;
-  const request = listRequest(namespace, prefix ? withWholeRange(prefix, options) : options);
+  const request = listRequest(namespace, prefix ? withWholeRange(prefix, options) : options, mode);
   const response = await inNamespace(sender.send(request), defaults.kindOf(namespace), request);
   const page = readJson(response, numbers, "keys") as ListPage;
   if (prefix === "") return page;
   return { ...page, keys: page.keys.map((key) => ({ ...key, name: ownKey(prefix, key.name) })) };
 }
 
-export interface CountedPage extends Pick<ListPage, "cursor"> {
-  readonly count: number;
+/** Whether a node of 0.8 has refused the mode of a list. */
+export function lacksListMode(error: unknown, options: ListPageOptions): boolean {
+  const isOwn = isOwnGyreError(error, limitsOf(options));
+  return isOwn && /Unknown query option "(count|forDelete)"/.test(error.message);
 }
 
-/** Null if the count cannot go on this way: its cursor has expired, or the node runs 0.8 and can only list. */
+/** Null if the count cannot go on this way: its cursor has expired, or the node can only list. */
 export async function requestCount(
   defaults: Defaults,
   sender: Requester,
   options: ListPageOptions,
-): Promise<CountedPage | null> {
-  const { prefix, numbers } = defaults;
-  const namespace = options.namespace ?? defaults.namespace;
-  const request = listRequest(namespace, prefix ? withWholeRange(prefix, options) : options, true);
+): Promise<(ListPage & { readonly count: number }) | null> {
   try {
-    const response = await inNamespace(sender.send(request), defaults.kindOf(namespace), request);
-    return readJson(response, numbers, "keys") as CountedPage;
+    const page = await requestPage(defaults, sender, options, "count");
+    return page as ListPage & { readonly count: number };
   } catch (error) {
-    if (!isOwnGyreError(error, limitsOf(options))) throw error;
-    if (error.code === "invalid_cursor" || /Unknown .*"count"/.test(error.message)) return null;
+    const isExpired = isOwnGyreError(error, limitsOf(options)) && error.code === "invalid_cursor";
+    if (isExpired || lacksListMode(error, options)) return null;
     throw error;
   }
 }
@@ -108,7 +110,7 @@ function withWholeRange(prefix: string, options: ListPageOptions): ListPageOptio
   return { ...options, prefix: whole(options.prefix ?? ""), start: whole(start), end: whole(end) };
 }
 
-function listRequest(namespace: string, options: ListPageOptions, count?: true): Outgoing {
+function listRequest(namespace: string, options: ListPageOptions, mode?: ListMode): Outgoing {
   const query = pick(
     options,
     "prefix",
@@ -123,7 +125,7 @@ function listRequest(namespace: string, options: ListPageOptions, count?: true):
   const target = withQuery(namespacePath("keys", namespace), {
     ...query,
     values: options.values ? true : undefined,
-    count,
+    ...(mode && { [mode]: true }),
   });
   return {
     method: "GET",

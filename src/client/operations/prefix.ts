@@ -16,7 +16,9 @@ import { limitsOf, pick, pickKnown, withInherited } from "../encoding/inherited.
 import { mayBeExecuted } from "../transport/failures.ts";
 import type { Requester } from "../transport/request.ts";
 import { unlessAborted } from "../transport/signals.ts";
+import { sendBatch } from "./batch.ts";
 import type { Defaults } from "./defaults.ts";
+import { DeletePages } from "./delete-pages.ts";
 import { deleteKeys, retryOn, withRetry } from "./deletion.ts";
 import { afterWrite, isOwnError } from "./own-errors.ts";
 import { BULK_SHARE, type Time } from "./pace.ts";
@@ -54,9 +56,12 @@ export async function countKeys(
 export async function deleteRange(
   defaults: Defaults,
   client: GyreClient,
+  sender: Requester,
   options: DeleteAllOptions,
 ): Promise<number> {
-  const { range, listPage, time, pace, refresh } = startJob(defaults, client, options);
+  const { range, beforePage, time, pace, refresh } = startJob(defaults, client, options);
+  const pages = new DeletePages(defaults, sender);
+  const listPage = (wanted: ListPageOptions) => beforePage().then(() => pages.request(wanted));
   checkSelection(options);
   const batchOptions = pick(options, "namespace", "timeoutMs", "signal", "consistency", "sloppy");
   const retry = defaults.retries ? retryOn(time, batchOptions) : undefined;
@@ -68,7 +73,12 @@ export async function deleteRange(
   const read = <T>(request: () => Promise<T>): Promise<T> => withRetry(retry, request).catch(fail);
   const send = async (operations: readonly BatchOperation[]): Promise<readonly BatchResult[]> => {
     try {
-      const results = await client.batch(operations, batchOptions);
+      const results = await (defaults.sendBatch ?? sendBatch)(
+        defaults,
+        sender,
+        pages.withContexts(operations),
+        batchOptions,
+      );
       mayHaveDeleted ||= results.some(({ error }) => !error || error["indeterminate"] === true);
       return results;
     } catch (error) {

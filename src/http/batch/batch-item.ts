@@ -30,7 +30,7 @@ type FieldsByKind<Kind extends string> = Readonly<Record<Kind, readonly string[]
 const BATCH_FIELDS: FieldsByKind<BatchItemInput["kind"]> = {
   get: GET_FIELDS,
   put: [...WRITE_FIELDS, ...PUT_FIELDS, "ignoreTouches", "keepTtl"],
-  delete: [...WRITE_FIELDS, "ignoreTouches"],
+  delete: [...WRITE_FIELDS, "ignoreTouches", "listed"],
   add: [...WRITE_FIELDS, ...ADD_FIELDS],
   touch: [...WRITE_FIELDS, ...EXPIRY_FIELDS, "ifTtlBelow"],
   take: WRITE_FIELDS,
@@ -163,6 +163,10 @@ export class HttpBatchOperation extends HttpOperation implements BatchItemInput 
 
   get idempotencyKey(): string | null {
     return textField(this.item, "idempotencyKey");
+  }
+
+  get listed(): string | null {
+    return textField(this.item, "listed");
   }
 
   get sequence(): number | null {

@@ -100,7 +100,7 @@ export function keySchemas({ text, int, number, flag, any } = primitives()) {
           .describe("With values=true. Get a key by itself if it has neither this nor siblings.")
           .optional(),
         ...optional({ metadataText, contentType: text, etag: text, context: text, revision: int }),
-        ...optional({ siblingCount: int, siblings }),
+        ...optional({ siblingCount: int, siblings, listed: text }),
       }),
       count: int.describe("With count=true, which leaves `keys` empty.").optional(),
       complete: flag,
@@ -114,7 +114,7 @@ export function keySchemas({ text, int, number, flag, any } = primitives()) {
         ...optional({ metadataText, ttl: number, context: text }),
         ...optional({ ifMatch: text, ifNoneMatch: text, idempotencyKey: text }),
         ...optional({ sequence: int, issued: int, by: int, min: int, max: int }),
-        ...optional({ ifTtlBelow: number, ignoreTouches: flag, keepTtl: flag }),
+        ...optional({ ifTtlBelow: number, ignoreTouches: flag, keepTtl: flag, listed: text }),
       }).max(BATCH_OPS_MAX),
     }),
     BatchAnswer: z.object({ results }),

@@ -146,6 +146,11 @@ export const PARAMETERS: Json = {
     "Include each key's value, up to 4 MiB on a page. Needs `read`.",
     BOOLEAN,
   ),
+  forDelete: query(
+    "forDelete",
+    "Add `listed` to the keys whose delete in a batch can then do without its read.",
+    BOOLEAN,
+  ),
   listCount: query(
     "count",
     "Return the number of a page's keys instead of the keys. Not with `limit`, `reverse` or `values`.",

@@ -36,6 +36,7 @@ export const LIST_OPTIONS = [
   "conflict",
   "values",
   "count",
+  "forDelete",
 ] as const;
 
 export const LIST_ROUTE: Route = {
@@ -62,6 +63,7 @@ export const LIST_ROUTE: Route = {
       "conflict",
       "listValues",
       "listCount",
+      "forDelete",
       "session",
       "timeout",
       "cluster",
@@ -85,7 +87,12 @@ function listHandler(parts: KeyParts): KeyHandler {
     if (parseBoolean(query, "values") === true) return await listValues(parts, req, permit, input);
     const page = await parts.deps.service.list(permit, input);
     if (page.kind === "refused") return problemResponse(req, page);
-    const keys = page.keys.map((key) => listedJson(key, JSON_FIELDS));
+    const keys = page.keys.map((key) => {
+      const json = listedJson(key, JSON_FIELDS);
+      const listed = parts.deps.service.listedContext(permit, page, key);
+      if (listed !== null) json["listed"] = listed;
+      return json;
+    });
     return jsonResponse(req, 200, pageJson(keys, page.cursor));
   };
 }
@@ -143,6 +150,7 @@ function listInput(req: HttpRequest, query: Query): ListInput {
     start: query.get("start") ?? null,
     end: query.get("end") ?? null,
     cursor: query.get("cursor") ?? null,
+    isForDelete: parseBoolean(query, "forDelete") === true,
     get reverse() {
       return parseBoolean(query, "reverse");
     },

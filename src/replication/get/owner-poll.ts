@@ -30,7 +30,10 @@ const UNREADABLE: ReadResponse | Promise<ReadResponse> = { record: null, counts:
  * Whether a fallback can have counted for a write of this shard. That takes a node which does not own it, and a second
  * machine (see isOwnedHereAlone). Otherwise every read quorum finds every write that had a quorum.
  */
-export function mayHaveHints({ layout, owners: { reads } }: Route): boolean {
+export function mayHaveHints({
+  layout,
+  owners: { reads },
+}: Pick<Route, "layout" | "owners">): boolean {
   const machine = layout.machineOf(reads[0] as NodeId);
   let hasOther = false;
   let hasSecondMachine = false;

@@ -32,6 +32,16 @@ export function isOnlyHolder({ self }: Needs<"self">, route: Route): boolean {
   return all.length === 1 && all[0] === self && !mayHaveHints(route);
 }
 
+/**
+ * What a list has read for this delete, or null if it must read for itself. A list reads only a quorum, and neither
+ * looks for an earlier attempt nor for what a session has seen.
+ */
+export function listedContextOf(request: PutRequest, route: Route): PutRequest["context"] {
+  const { listed = null, session, content } = request;
+  if (listed === null || session !== null || content.idempotencyKey !== "") return null;
+  return mayHaveHints(route) ? null : listed;
+}
+
 export interface DeleteRead {
   /** The merge of the records that were shown. Its siblings may lack their values. */
   readonly found: CausalRecord;

@@ -27,11 +27,13 @@ import { planOf } from "../routing/plan.ts";
 import type { Route } from "../routing/route.ts";
 import { ownCopy } from "../values/merge-shown.ts";
 import { hasForeignValue } from "../values/own-values.ts";
-import { isOnlyHolder, isReadingDelete, readBeforeDelete } from "./delete-read.ts";
+import { isOnlyHolder, isReadingDelete, listedContextOf, readBeforeDelete } from "./delete-read.ts";
 
 type Deps = RecordMerge & PollDeps & Needs<"clock">;
 
-const NOTHING_SEEN: NonNullable<PutRequest["context"]> = { entries: [], newestStamp: 0 };
+type Seen = NonNullable<PutRequest["context"]>;
+
+const NOTHING_SEEN: Seen = { entries: [], newestStamp: 0 };
 /** An earlier attempt is searched with a quorum: the put's own consistency only says where its own copies go. */
 const ANY_QUORUM = { consistency: { level: "quorum" }, session: null } as const;
 /** Timeout of the search for an earlier attempt, so that unresponsive owners do not use up the put's deadline. */
@@ -43,7 +45,7 @@ export type CheckedPut = PutRequest & {
   /** The record against which the condition was evaluated. */
   readonly judged?: CausalRecord;
   /** What the read before a delete has found. `confirm` makes its context of that and the local row. */
-  readonly found?: CausalRecord;
+  readonly found?: Seen;
 };
 
 export function needsCheck(r: Needs<"self">, request: PutRequest, route: Route): boolean {
@@ -67,6 +69,8 @@ export class PutCheck {
   async read(request: PutRequest, route: Route, deadlineMs: number): Promise<CheckedPut | Failure> {
     if (isConditional(request)) return await this.#readWhole(request, route, deadlineMs);
     if (isReadingDelete(request)) {
+      const listed = listedContextOf(request, route);
+      if (listed !== null) return { ...request, found: listed };
       const slices = request.isBulk === true ? this.#slices : null;
       const { found, hasQuorum } = await readBeforeDelete(this.#r, request, deadlineMs, slices);
       // While owners are away, only fallbacks may have the first attempt.
@@ -74,7 +78,8 @@ export class PutCheck {
         hasQuorum || request.content.idempotencyKey === ""
           ? firstAttempt(request.content, found)
           : await this.#earlierAttempt(request);
-      if (known === undefined) return { ...request, found };
+      const seen = { entries: found.context, newestStamp: newestStamp(found) };
+      if (known === undefined) return { ...request, found: seen };
       return await this.#readWhole(request, route, deadlineMs, known);
     }
     const known = await this.#earlierAttempt(request);
@@ -173,12 +178,12 @@ export class PutCheck {
   }
 
   /** The delete replaces all that was read, and like a blind one all that this node holds by now. */
-  #replacing(request: PutRequest, found: CausalRecord): CheckedPut {
+  #replacing(request: PutRequest, found: Seen): CheckedPut {
     // The write may roll the open batch back, and the context must not cover a row of that batch.
     this.#r.store.settle();
     const own = this.local(request.key).record ?? EMPTY_RECORD;
-    const entries = mergeContexts(found.context, own.context);
-    return { ...request, context: { entries, newestStamp: newestStamp(found) } };
+    const entries = mergeContexts(found.entries, own.context);
+    return { ...request, context: { entries, newestStamp: found.newestStamp } };
   }
 
   #evaluate(request: PutRequest, found: Shown): CheckedPut | Failure {

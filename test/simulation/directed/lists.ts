@@ -69,7 +69,7 @@ export const LIST_SCHEDULES = [
     },
   },
   {
-    // A misses a delete and a put. Then its clock is ahead of theirs.
+    // A misses a delete and a put. Then a value expires.
     name: "counts",
     owners: [A, B, C],
     world: { workload: { ...WORKLOAD, keys: 4 } },
@@ -86,8 +86,8 @@ export const LIST_SCHEDULES = [
       await countAll(2);
       await stage.write([B, A, C], STRICT_READ, "put", { ...on(3), ttlSeconds: 3 });
       await countAll(3);
-      stage.world.node(A).jump(3_500);
-      await stage.count(A, 2);
+      await stage.allow(() => false, 5_000);
+      await countAll(2);
     },
   },
   {

@@ -60,9 +60,9 @@ export const RESPONSE_MUTATIONS: readonly Mutation[] = [
   {
     name: "regional reads: a list at `one` shows deleted and expired keys",
     file: "src/replication/list/list-page.ts",
-    find: "pushListed(keys, key.text, chosen, found);",
+    find: "pushListed(keys, key.text, chosen, found, read);",
     replace:
-      'pushListed(keys, key.text, this.#request.level === "one" ? merged.siblings : chosen, found);',
+      'pushListed(keys, key.text, this.#request.level === "one" ? merged.siblings : chosen, found, read);',
     seed: 12,
   },
   {

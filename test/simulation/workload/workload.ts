@@ -13,7 +13,7 @@ import type { Client } from "./client.ts";
 import { Desk } from "./desk.ts";
 import { ACTIVE_SHARE, PERIODS } from "./periods.ts";
 import { scheduleRaces } from "./races.ts";
-import { type Listing, list, listPage, countKeys, type ReadCall, read } from "./reads.ts";
+import { countKeys, type Listing, list, listPage, type ReadCall, read } from "./reads.ts";
 import { scheduleRivals } from "./rivals.ts";
 import { maybePoll } from "./stale-reads.ts";
 import { type WriteCall, write, writeConditionally } from "./writes.ts";

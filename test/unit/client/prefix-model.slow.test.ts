@@ -84,11 +84,11 @@ async function prepare(client: GyreClient, key: string, wanted: State): Promise<
   return wanted;
 }
 
-/** A client whose pages are short, as a node's may be. */
+/** A client whose lists have short pages, as a node's may be. */
 function clientOf(namespace: string, { node, rights, pageKeys, inSession }: Scenario): GyreClient {
   const client = cluster.client(node, { namespace, token: tokens[rights] });
   client.intercept = ({ target, headers }, deliver) =>
-    target.startsWith("/v1/keys/")
+    target.startsWith("/v1/keys/") && !target.includes("count=true")
       ? cluster.nodes.live.fetch(`${target}&limit=${pageKeys}`, { headers }, node)
       : deliver();
   return inSession ? client.session() : client;

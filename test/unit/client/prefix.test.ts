@@ -111,6 +111,17 @@ describe("deleteAll", () => {
     expect(node.sent).toEqual([]);
   });
 
+  test("asks a node of 0.8 for contexts only once", async () => {
+    const { client, node } = open(2_000);
+    const detail = 'Unknown query option "forDelete": want one of prefix';
+    node.intercept = (_route, query) =>
+      query?.has("forDelete")
+        ? Response.json({ type: "/docs#", code: "bad_request", detail }, { status: 400 })
+        : undefined;
+    expect(await client.deleteAll({ prefix })).toBe(2_000);
+    expect(node.sent.filter((route) => route === "keys")).toHaveLength(3);
+  });
+
   test("takes a prefix that ends in a letter if it is asked to, as count always does", async () => {
     const { client } = open(3);
     expect(await client.count({ prefix: "k", end: undefined })).toBe(3);
@@ -129,7 +140,7 @@ describe("deleteAll", () => {
     const options = { namespace: "n", prefix, end: "k:9", consistency: "all", sloppy: false };
     await client.deleteAll(Object.create({ ...options, all: true, conflict: "siblings" }));
     expect([...node.queries]).toEqual([
-      "/v1/keys/n?prefix=k%3A&end=k%3A9&conflict=siblings&consistency=all",
+      "/v1/keys/n?prefix=k%3A&end=k%3A9&conflict=siblings&consistency=all&forDelete=true",
       "/v1/namespaces/n",
       "/v1/batch/n?consistency=all&sloppy=false",
     ]);

@@ -15,7 +15,10 @@ function filled(keys: number, nodes = 3): ListCluster {
 }
 
 /** The shards of the first node's tally that have no digest. */
-async function undecidedShards(cluster: ListCluster, atMs = cluster.clock.wallMs()): Promise<number> {
+async function undecidedShards(
+  cluster: ListCluster,
+  atMs = cluster.clock.wallMs(),
+): Promise<number> {
   const range = { namespace: cluster.namespace.id, start: new Uint8Array(0), end: null };
   const message = { ...range, layoutVersion: 1, limit: 1000, atMs, conflict: "latest" } as const;
   const tally = await cluster.settle(tallyLocal(cluster.node(0).replication, message, 1_000));
@@ -44,7 +47,8 @@ test("only the shard of a key on which the replicas differ is merged", async () 
   const { count, rows } = await cluster.count();
   expect(count).toBe(159);
   // One shard of 16, from two nodes.
-  expect(rows).toBeWithin(2, 50);
+  expect(rows).toBeGreaterThan(1);
+  expect(rows).toBeLessThan(50);
 });
 
 test("equal numbers of different keys are no agreement", async () => {
@@ -74,15 +78,18 @@ test.each([
   ["siblings", 2],
   ["latest", 1],
   ["majority", 1],
-] as const)("under %s, of a value before a tombstone and one after it, %d count", async (conflict, count) => {
-  const cluster = filled(0);
-  const [older, newer] = [dotOf(1, 0, 1), dotOf(2, 0, 2)];
-  const context = [older, newer];
-  cluster.placeRecord("a", { context, siblings: [siblingOf(older), tombstoneOf(newer)] });
-  cluster.placeRecord("b", { context, siblings: [tombstoneOf(older), siblingOf(newer)] });
-  expect(await cluster.count({ conflict })).toMatchObject({ count, rows: 0 });
-  expect((await cluster.list({ conflict })).pages.flat()).toHaveLength(count);
-});
+] as const)(
+  "under %s, of a value before a tombstone and one after it, %d count",
+  async (conflict, count) => {
+    const cluster = filled(0);
+    const [older, newer] = [dotOf(1, 0, 1), dotOf(2, 0, 2)];
+    const context = [older, newer];
+    cluster.placeRecord("a", { context, siblings: [siblingOf(older), tombstoneOf(newer)] });
+    cluster.placeRecord("b", { context, siblings: [tombstoneOf(older), siblingOf(newer)] });
+    expect(await cluster.count({ conflict })).toMatchObject({ count, rows: 0 });
+    expect((await cluster.list({ conflict })).pages.flat()).toHaveLength(count);
+  },
+);
 
 test("keys expire by the time of the coordinator", async () => {
   const cluster = filled(0);
@@ -115,12 +122,15 @@ test.each([
   ["", 0],
   ['{"intent":true}', 1],
   ['{"decisions":true}', 1],
-])("a deleted atomic key with the ledger %p leaves %d shards undecided", async (metadata, shards) => {
-  const cluster = new ListCluster(threeRegions(3), 3, { kind: { kind: "atomic" } });
-  const ledger = { ...TOMBSTONE, deleted: false, metadata };
-  cluster.placeRecord("a", ballotRecord(1_000, valueSibling(1_000, 1, TOMBSTONE), ledger));
-  expect(await undecidedShards(cluster)).toBe(shards);
-});
+])(
+  "a deleted atomic key with the ledger %p leaves %d shards undecided",
+  async (metadata, shards) => {
+    const cluster = new ListCluster(threeRegions(3), 3, { kind: { kind: "atomic" } });
+    const ledger = { ...TOMBSTONE, deleted: false, metadata };
+    cluster.placeRecord("a", ballotRecord(1_000, valueSibling(1_000, 1, TOMBSTONE), ledger));
+    expect(await undecidedShards(cluster)).toBe(shards);
+  },
+);
 
 test("a session's delete counts, although only an owner that is not scanned has it", async () => {
   const cluster = filled(10);

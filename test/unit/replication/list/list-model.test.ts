@@ -136,7 +136,8 @@ test("lists that skip dead runs equal a plain model, between any writes and expi
         for (const { first, count, state, laggard } of writes) {
           const dot = dotOf(1, 0, ++version);
           const expiresAtMs = state === "expiring" ? cluster.clock.wallMs() + 15_000 : 0;
-          const content = state === "deleted" ? { deleted: true, contentType: "" } : { expiresAtMs };
+          const content =
+            state === "deleted" ? { deleted: true, contentType: "" } : { expiresAtMs };
           const siblings = [siblingOf(dot, { ...empty, ...content })];
           for (let n = first; n < first + count; n++) {
             const name = String(n).padStart(2, "0");
