@@ -55,4 +55,22 @@ export const CONVOY_SCHEDULES = [
       stage.world.boot(A);
     },
   },
+  {
+    // The same, but a full disk rolls B's row back.
+    name: "convoy-rolled-back",
+    owners: [A, B, C],
+    world: { ...WORLD, requestTimeoutMs: 2_000, faults: { ...CALM, diskFullMs: 1 } },
+    async play(stage) {
+      const { traffic, world } = stage;
+      await begin(stage);
+      world.node(B).disk.full = true;
+      traffic.lose(votes(A, C));
+      stage.beginAtomic(A, ADD);
+      await stage.allow(undefined, 100);
+      world.crash(A);
+      world.node(B).disk.full = false;
+      await stage.beginRead(C)();
+      world.boot(A);
+    },
+  },
 ] as const satisfies readonly Schedule[];
