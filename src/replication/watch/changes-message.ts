@@ -105,8 +105,8 @@ export interface ChangesPage extends SourcePosition {
   /** No key that the page covers expires between the interval and this time. Infinity for none or no interval. */
   readonly nextExpiryMs: number;
   /**
-   * Rule 30: the generation of each member of the question's layout, as in an ack. Only in the page of a state, and only
-   * if all its rows count towards a quorum.
+   * Rule 30: the generation of each member of the question's layout, as in an ack. Only in the page of a state,
+   * and only if all its rows count towards a quorum.
    */
   readonly generations?: readonly number[] | undefined;
 }

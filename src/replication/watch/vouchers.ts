@@ -4,8 +4,8 @@ import type { ActiveLayout } from "../../core/layout/active-layout.ts";
 import type { ChangesPage } from "./changes-message.ts";
 
 /**
- * The sources whose rows count as acks do (rule 6): each has vouched for its page, and no other knows a newer generation
- * of its database. REQUIRES: the pages were asked for under this layout.
+ * The sources whose rows count as acks do (rule 6): each has vouched for its page, and no other knows a newer
+ * generation of its database. REQUIRES: the pages were asked for under this layout.
  */
 export function vouchersOf(
   layout: ActiveLayout,
