@@ -49,7 +49,7 @@ export interface NodeConfig extends ClusterConfig {
   readonly receipts?: ReceiptLimits;
   /** Replaces CHANGES_RING_KEYS, so that a test can overflow the ring. */
   readonly changesRingKeys?: number;
-  /** Replaces the rows that a list first asks of each node, and those of a tally, so that few keys need continuations. */
+  /** Replaces the rows that a list or a tally first asks of each node, so that few keys need continuations. */
   readonly listQuotaRows?: number;
   /** Replaces DEAD_RUN_ROWS_MIN, so that scans skip runs among few keys. 1 or more. */
   readonly deadRunRows?: number;

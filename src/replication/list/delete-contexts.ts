@@ -1,4 +1,4 @@
-/** Decides where the scans of a list can stand in for the read before a delete (docs/decisions/0130-deletes-read-first.md). */
+/** Decides where the scans of a list can stand in for the read before a delete (decision 130). */
 
 import { hasClusterVersion } from "../../cluster/members/new-features.ts";
 import type { PartitionId } from "../../core/base/ids.ts";

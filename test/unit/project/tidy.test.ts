@@ -104,7 +104,7 @@ const LAYER_FOLDERS: Readonly<Record<string, Readonly<Record<string, readonly st
     routing: ["replica"],
     values: ["replica", "messages", "routing"],
     get: DATA_PATH,
-    list: DATA_PATH,
+    list: [...DATA_PATH, "get"],
     atomic: DATA_PATH,
     transactions: [...DATA_PATH, "atomic"],
     handoff: DATA_PATH,
