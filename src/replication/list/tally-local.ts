@@ -52,13 +52,20 @@ export async function tallyLocal(
     if (slice.rest === null) return { shards: tallies.finish(), lastKey: null, rebuilding };
     range = slice.rest;
     work += slice.work;
-    // The rest may also begin at the first key of a dead run, which no cursor can express.
-    const followsKey = range.start.length > 1 && range.start.at(-1) === 0;
-    if (followsKey && (work >= message.limit || tallies.bytes >= TALLY_BYTES_MAX)) {
-      return { shards: tallies.finish(), lastKey: range.start.slice(0, -1), rebuilding };
-    }
+    const isFull = work >= message.limit || tallies.bytes >= TALLY_BYTES_MAX;
+    const lastKey = isFull ? lastKeyBefore(range.start, slice.rows) : null;
+    if (lastKey !== null) return { shards: tallies.finish(), lastKey, rebuilding };
     await nextTurn(r.env.clock);
   }
+}
+
+/**
+ * The key after which a count continues. The rest may begin at the first key of a dead run, which no cursor can
+ * express. Then it is the slice's last row, or null if it has none.
+ */
+function lastKeyBefore(rest: Uint8Array, rows: readonly PlacedRow[]): Uint8Array | null {
+  if (rest.length > 1 && rest.at(-1) === 0) return rest.slice(0, -1);
+  return rows.at(-1)?.keyBytes ?? null;
 }
 
 interface OpenTally {

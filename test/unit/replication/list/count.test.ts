@@ -74,6 +74,16 @@ test("a repeated count reads no run of deleted keys", async () => {
   expect(await cluster.count()).toMatchObject({ count: 3, pages: 1, rows: 0 });
 });
 
+test("a repeated count keeps its pages short where live keys and runs alternate", async () => {
+  const cluster = filled(0);
+  for (let n = 0; n < 2_000; n++) cluster.place(nameOf(n), n % 100 < 80);
+  await cluster.count();
+  cluster.forceQuota(300);
+  const { count, pages } = await cluster.count();
+  expect(count).toBe(1_600);
+  expect(pages).toBeGreaterThan(3);
+});
+
 test.each([
   ["siblings", 2],
   ["latest", 1],
