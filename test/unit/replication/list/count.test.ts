@@ -4,6 +4,7 @@ import { compileLayout } from "../../../../src/core/layout/active-layout.ts";
 import { afterWrite, NEW_SESSION } from "../../../../src/core/records/session.ts";
 import { tallyLocal } from "../../../../src/replication/list/tally-local.ts";
 import { dotOf, siblingOf, tombstoneOf } from "../../../support/arbitraries.ts";
+import { COUNTERS } from "../../../support/counter-requests.ts";
 import { ListCluster, threeRegions } from "../../../support/list-cluster.ts";
 
 const nameOf = (n: number): string => `k${String(n).padStart(5, "0")}`;
@@ -111,6 +112,16 @@ test("keys expire by the time of the coordinator", async () => {
   }
   expect(await cluster.count()).toMatchObject({ count: 1, rows: 0 });
   expect(await cluster.count({ at: cluster.node(1) })).toMatchObject({ count: 0, rows: 0 });
+});
+
+test("a counter whose window ends before its newest stamp is counted as a list reads it", async () => {
+  const cluster = new ListCluster(threeRegions(3), 3, COUNTERS);
+  const dot = dotOf(1, 0, 1);
+  const nowMs = cluster.clock.wallMs();
+  const share = { metadata: "1", expiresAtMs: nowMs + 200, stamp: (nowMs + 400) * 1000 };
+  cluster.placeRecord("a", { context: [dot], siblings: [siblingOf(dot, share)] });
+  expect(await undecidedShards(cluster)).toBe(1);
+  expect((await cluster.count()).count).toBe(0);
 });
 
 test("a row that is unreadable on every scanned owner is read, not taken for absent", async () => {

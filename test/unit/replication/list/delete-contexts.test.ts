@@ -61,6 +61,15 @@ test("it also removes what its coordinator has received since the list", async (
   expect(await deleteWith(cluster, terms)).toEqual({ hasRead: false, left: 0 });
 });
 
+test("a list's context covers the siblings of every owner that it has scanned", async () => {
+  const cluster = new ListCluster(threeRegions(3));
+  const [own, other] = [dotOf(1, 0, 1), dotOf(2, 0, 1)];
+  cluster.placeRecord(KEY, { context: [own], siblings: [siblingOf(own)] }, [cluster.node(0)]);
+  const peers = cluster.nodes.slice(1);
+  cluster.placeRecord(KEY, { context: [other], siblings: [siblingOf(other)] }, peers);
+  expect((await listed(cluster))?.entries).toEqual([own, other]);
+});
+
 test.each([
   ["at one", { level: "one" }],
   ["at local-quorum", { level: "local-quorum" }],
