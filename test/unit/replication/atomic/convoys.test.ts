@@ -4,7 +4,7 @@ import {
   type PendingMessage,
   settleWith,
 } from "../../../../src/cluster/peers/caller/peer-message.ts";
-import type { WireFields } from "../../../../src/cluster/peers/wire/peer-channel.ts";
+import { PeerError, type WireFields } from "../../../../src/cluster/peers/wire/peer-channel.ts";
 import { encodeResponse } from "../../../../src/cluster/peers/wire/peer-codec.ts";
 import { ballotOf, promiseRecord } from "../../../../src/core/atomic/columns.ts";
 import { HEAVY_RECORD_BYTES, MESSAGE_LIFE_MS } from "../../../../src/core/base/limits.ts";
@@ -214,6 +214,18 @@ describe("a rider", () => {
     };
     expect(await c.change(0)).toMatchObject({ status: "added", value: 2 });
     expect(ballotsOf(c, KEY)[0]).toBe(before);
+  });
+
+  test("adopts the layout that the slower peer names after the round is won", async () => {
+    const c = healthy();
+    const response = Promise.withResolvers<WireFields>();
+    Object.assign(c.node(2).handlers, { convoy: () => response.promise });
+    const adopted: unknown[] = [];
+    Object.assign(c.node(0).replication, { adoptRefusal: (one: unknown) => adopted.push(one) });
+    expect(await c.change(0)).toMatchObject({ status: "added", value: 1 });
+    response.reject(new PeerError("refused", "stale_layout", "Too old", { detail: "newer" }));
+    await c.pass(10);
+    expect(adopted).toEqual(["newer"]);
   });
 });
 
