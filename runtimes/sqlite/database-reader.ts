@@ -111,6 +111,16 @@ export class DatabaseReader {
     return bytes;
   }
 
+  /** As `readPage`, for as many pages as fill `bytes`. */
+  readRun(first: number, bytes: Uint8Array): void {
+    const at = first * this.pageBytes;
+    const toLock = LOCK_PAGE_AT - at;
+    const before = toLock < 0 ? bytes : bytes.subarray(0, toLock);
+    const after = bytes.subarray(before.length + this.pageBytes);
+    readFully(this.#descriptor(), before, at);
+    readFully(this.#descriptor(), after, LOCK_PAGE_AT + this.pageBytes);
+  }
+
   /** Fills `bytes` from the page `first` on, like `readPage`. It blocks only where a background read drops locks. */
   async readPages(first: number, bytes: Uint8Array): Promise<void> {
     const at = first * this.pageBytes;

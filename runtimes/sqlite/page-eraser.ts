@@ -5,11 +5,9 @@
 import { closeSync, fdatasyncSync, openSync, writeSync } from "node:fs";
 import { SqliteError } from "../../src/env/sqlite.ts";
 import type { DatabaseReader } from "./database-reader.ts";
-import { StaleBytes } from "./stale-bytes.ts";
+import { RUN_PAGES, StaleBytes } from "./stale-bytes.ts";
 import type { ByteRange } from "./unused-space.ts";
 
-/** Pages that are read in ascending order, so that the kernel reads ahead. */
-const RUN_PAGES = 32;
 /** After this many frames of the log for each page of the file, visiting all pages is cheaper than tracking more. */
 const TRACKED_FRAMES_PER_PAGE = 2;
 
@@ -23,6 +21,7 @@ export class PageEraser {
   #next = Number.POSITIVE_INFINITY;
   /** At 0, no page counts as erased, and so none needs tracking. */
   #framesLeft = 0;
+  #isUnsynced = false;
 
   constructor(source: DatabaseReader, path: string) {
     this.#source = source;
@@ -49,18 +48,15 @@ export class PageEraser {
     const stale = new StaleBytes(this.#source);
     const visited: number[] = [];
     while (this.#next > 1 && stale.reads < reads) {
-      for (const page of this.#take(RUN_PAGES, stale.filePages)) {
-        stale.visit(page);
-        visited.push(page);
-      }
+      const pages = this.#take(RUN_PAGES, stale.filePages);
+      stale.visit(pages);
+      visited.push(...pages);
     }
     const isMore = this.#next > 1;
     if (!isMore) this.#next = Number.POSITIVE_INFINITY;
     const ranges = stale.finish();
-    if (ranges.length > 0) {
-      onWrite();
-      this.#overwrite(ranges);
-    }
+    if (ranges.length > 0) onWrite();
+    this.#overwrite(ranges, !isMore);
     for (const page of visited) this.#mark(page, true);
     this.#framesLeft = TRACKED_FRAMES_PER_PAGE * stale.filePages;
     return isMore;
@@ -93,12 +89,16 @@ export class PageEraser {
     this.#erased[page >>> 3] = isErased ? bits | bit : bits & ~bit;
   }
 
-  #overwrite(ranges: readonly ByteRange[]): void {
+  /** One sync for each pass suffices, because the first pass after a crash visits every page again. */
+  #overwrite(ranges: readonly ByteRange[], isLastStep: boolean): void {
+    this.#isUnsynced ||= ranges.length > 0;
     try {
       for (const [start, end] of ranges) {
         for (let at = start; at < end;) at += writeSync(this.#file, this.#zeros, 0, end - at, at);
       }
+      if (!(isLastStep && this.#isUnsynced)) return;
       fdatasyncSync(this.#file);
+      this.#isUnsynced = false;
     } catch (cause) {
       // A file system that copies on write needs space even for this.
       const { code, message } = cause as NodeJS.ErrnoException;

@@ -9,6 +9,9 @@ import {
   viewOf,
 } from "./unused-space.ts";
 
+/** Pages that are read in ascending order, so that the kernel reads ahead. */
+export const RUN_PAGES = 32;
+
 /** Types of pages in the pointer map. */
 const ROOT_PAGE = 1;
 const FREE_PAGE = 2;
@@ -29,7 +32,7 @@ export class StaleBytes {
   readonly #usableBytes: number;
   readonly #maps = new Map<number, DataView>();
   readonly #zeros: Buffer;
-  readonly #page: Uint8Array;
+  readonly #run: Uint8Array;
   readonly #overflowPage: Uint8Array;
   readonly #perhapsFree = new Set<number>();
   /** Without a pointer map: the chains of each page, which count only if it turns out not to be free. */
@@ -39,7 +42,7 @@ export class StaleBytes {
   constructor(source: DatabaseReader) {
     this.#source = source;
     this.#zeros = Buffer.alloc(source.pageBytes);
-    this.#page = new Uint8Array(source.pageBytes);
+    this.#run = new Uint8Array(RUN_PAGES * source.pageBytes);
     this.#overflowPage = new Uint8Array(source.pageBytes);
     const header = viewOf(source.readPage(0));
     this.filePages = header.getUint32(28);
@@ -47,13 +50,32 @@ export class StaleBytes {
     this.#usableBytes = source.pageBytes - header.getUint8(20);
   }
 
-  /** Overflow pages are visited with the page of their cell. REQUIRES: `page` > 0. */
-  visit(page: number): void {
-    const type = this.#hasPointerMap ? this.#mapEntry(page)?.type : undefined;
-    if (this.#hasPointerMap && type !== ROOT_PAGE && type !== TREE_PAGE && type !== FREE_PAGE)
-      return;
-    const bytes = this.#read(page, this.#page);
+  /**
+   * Reads neighbours together, because a read costs more than its bytes. Overflow pages are visited with the page of
+   * their cell. REQUIRES: at most RUN_PAGES pages, ascending, and above 0.
+   */
+  visit(pages: readonly number[]): void {
+    const { pageBytes } = this.#source;
+    const wanted = pages.filter((page) => this.#mayBeTreeOrFree(page));
+    // Consecutive pages are at the same distance from their index.
+    for (const run of Map.groupBy(wanted, (page, index) => page - index).values()) {
+      const bytes = this.#run.subarray(0, run.length * pageBytes);
+      this.#source.readRun(run[0] as number, bytes.fill(0));
+      this.reads += run.length;
+      for (const [index, page] of run.entries())
+        this.#visitPage(page, bytes.subarray(index * pageBytes, (index + 1) * pageBytes));
+    }
+  }
+
+  #mayBeTreeOrFree(page: number): boolean {
+    if (!this.#hasPointerMap) return true;
+    const type = this.#mapEntry(page)?.type;
+    return type === ROOT_PAGE || type === TREE_PAGE || type === FREE_PAGE;
+  }
+
+  #visitPage(page: number, bytes: Uint8Array): void {
     if (this.#zeros.equals(bytes)) return;
+    const type = this.#hasPointerMap ? this.#mapEntry(page)?.type : undefined;
     if (!this.#hasPointerMap || type === FREE_PAGE) this.#perhapsFree.add(page);
     // Overflow pages and the trunks of the free list begin with a page number.
     const isTree = this.#hasPointerMap
