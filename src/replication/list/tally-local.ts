@@ -1,5 +1,6 @@
 /** Sums up this node's rows in a range of keys, shard by shard (docs/internals/counting.md). */
 
+import { keyBefore } from "../../core/base/bytes.ts";
 import type { NamespaceId } from "../../core/base/ids.ts";
 import { hashOf, partitionOf, RING_POSITIONS } from "../../core/base/key.ts";
 import { SCAN_SLICE_ROWS, TALLY_BYTES_MAX } from "../../core/base/limits.ts";
@@ -64,8 +65,7 @@ export async function tallyLocal(
  * express. Then it is the slice's last row, or null if it has none.
  */
 function lastKeyBefore(rest: Uint8Array, rows: readonly PlacedRow[]): Uint8Array | null {
-  if (rest.length > 1 && rest.at(-1) === 0) return rest.slice(0, -1);
-  return rows.at(-1)?.keyBytes ?? null;
+  return keyBefore(rest) ?? rows.at(-1)?.keyBytes ?? null;
 }
 
 interface OpenTally {

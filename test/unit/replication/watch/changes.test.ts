@@ -5,6 +5,8 @@ import {
   CHANGES_QUESTIONS_MAX,
   CHANGES_RING_IDLE_MS,
   CHANGES_SCAN_SLICE_ROWS,
+  CHANGES_SCAN_SLICES_MAX,
+  DEAD_RUN_ROWS_MIN,
 } from "../../../../src/core/base/limits.ts";
 import {
   CHANGES_QUESTION,
@@ -113,6 +115,30 @@ describe("a position", () => {
     expect([keysOf(page), page?.sequence]).toEqual([["z"], sequence]);
     expect(keysOf(await s.page(0, { after: page }))).toEqual(["b"]);
   });
+});
+
+// Each run counted only as the rows that it named, so one page could visit any number of rows.
+test("a state ends its page among many dead runs that are not settled, and misses no row", async () => {
+  const { c, s, put, store } = start();
+  await put("live", "dead");
+  await c.put(0, "dead", "", { deleted: true, contentType: "" });
+  const [live, dead] = [s.head(0, "live"), s.head(0, "dead")];
+  const runs = Array.from({ length: CHANGES_SCAN_SLICES_MAX + 10 }, (_, at) => `r${100 + at}`);
+  for (const run of runs) {
+    for (let at = 0; at < DEAD_RUN_ROWS_MIN * 2; at++)
+      store.write(c.key(`${run}a${at}`), dead, null);
+    store.write(c.key(`${run}c`), live, null);
+  }
+  const settled = { database: store.databaseId, sequence: store.lastSequence() };
+  for (const run of runs) store.write(c.key(`${run}b`), dead, null);
+  store.commit();
+  const state = { withValues: false, settled, deadAtMs: c.clock.wallMs() };
+  const question = { ranges: [s.range("r", "s")], limit: 256, state };
+  // The first scan finds the runs.
+  await pagesOf(s, question);
+  const pages = await pagesOf(s, question);
+  expect(pages.length).toBe(2);
+  expect(pages.join("")).toBe(runs.map((run) => `${run}b${run}c`).join(""));
 });
 
 describe("a long poll", () => {
