@@ -4,11 +4,13 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
+import { createClient } from "../../src/client/client.ts";
 import { gyreCommand, isAlive } from "../support/harness/dev-cluster.ts";
 import { freePorts } from "../support/harness/ports.ts";
 import { until } from "../support/harness/requests.ts";
-import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
+import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 import { ServeNode } from "../support/harness/serve-node.ts";
+import { expectRangeCalls } from "./support/range-calls.ts";
 
 setDefaultTimeout(120_000);
 
@@ -98,4 +100,29 @@ test("a machine of two members serves as one node, restarts a member, and dies w
 
   machine.signal("SIGKILL");
   await until("the members to end", () => !pids.some(isAlive) || undefined);
+});
+
+test("a token for a prefix counts, lists and deletes its keys on both members, and no others", async () => {
+  const flags = ["--durability", "process"];
+  const cluster = new ServeCluster({ nodes: 1, regions: ["eu"], cores: 2, flags });
+  try {
+    await cluster.start();
+    const endpoints = cluster.node(0).url;
+    const admin = createClient({ endpoints, token: await cluster.createAdminToken() });
+    await admin.put("other/key", "kept");
+    const { token } = await admin.createToken({
+      grants: [{ allow: ["read", "list", "write"], namespace: "default", prefix: "own/" }],
+    });
+    const own = createClient({ endpoints, token });
+    await expectRangeCalls(own, "own/");
+    for (const prefix of ["", "other/"]) {
+      const refused = { status: 403 };
+      await expect(own.count({ prefix })).rejects.toMatchObject(refused);
+      await expect(own.listPage({ prefix, values: true })).rejects.toMatchObject(refused);
+      await expect(own.deleteAll({ prefix, all: true })).rejects.toMatchObject(refused);
+    }
+    expect(await admin.getText("other/key")).toBe("kept");
+  } finally {
+    await cluster.close();
+  }
 });

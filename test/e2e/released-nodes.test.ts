@@ -8,6 +8,7 @@ import { takeReleased } from "../support/harness/released-program.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
 import { PREVIOUS_RELEASE } from "../support/harness/versions.ts";
 import { EVERYDAY_CASES } from "./client-suite/everyday-cases.ts";
+import { expectRangeCalls } from "./support/range-calls.ts";
 
 const KEYS = ["a", "b", "c", "d"];
 
@@ -78,4 +79,22 @@ describe.skipIf(released === null)(`at a node of ${PREVIOUS_RELEASE}`, () => {
     test(name, () =>
       call({ gyre: createClient({ endpoints: url() }), nodeUrl: url(), key: `${index}:` }),
     );
+});
+
+describe.skipIf(released === null)(`at three nodes of ${PREVIOUS_RELEASE}`, () => {
+  let cluster: ServeCluster;
+
+  beforeAll(async () => {
+    cluster = new ServeCluster({
+      nodes: 3,
+      regions: ["eu"],
+      flags: ["--durability", "process"],
+      program: () => released?.command("node") ?? [],
+    });
+    await cluster.start();
+  });
+  afterAll(() => cluster.close());
+
+  test("count, a list with values and deleteAll work without the newer modes of a list", () =>
+    expectRangeCalls(createClient({ endpoints: cluster.nodes.map(({ url }) => url) }), "p/"));
 });
