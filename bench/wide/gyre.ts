@@ -144,7 +144,7 @@ export class Gyre implements Meter {
     return {
       requests: sum(/^gyre_http_requests_total\{operation="(?!other|metrics)\S+ (\S+)/gm),
       peerRequests: sum(/^gyre_peer_requests_total\S* (\S+)/gm),
-      scannedRows: sum(/^gyre_list_rows_total\S* (\S+)/gm),
+      scannedRows: sum(/^gyre_range_rows_total\S* (\S+)/gm),
     };
   }
 }

@@ -8,12 +8,12 @@ import { dataOf, isAtomicRecord } from "../../core/records/atomic-columns.ts";
 import { withoutReversed } from "../../core/records/counter.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";
-import type { PlacedRow } from "../../storage/contract/record-store.ts";
+import type { PlacedRow, RecordStore } from "../../storage/contract/record-store.ts";
 import type { Needs } from "./context.ts";
 import type { Ahead, ScanRange } from "./dead-runs.ts";
 import { keyOf } from "./rows.ts";
 
-export type DeadRowDeps = Needs<"deadRuns" | "env" | "may" | "rebuild" | "store">;
+export type DeadRowDeps = Needs<"counters" | "deadRuns" | "env" | "may" | "rebuild" | "store">;
 
 const NEVER = Number.POSITIVE_INFINITY;
 /** A query costs about as much as reading this many rows. */
@@ -72,10 +72,7 @@ export interface Slice {
 export function readSlice(r: DeadRowDeps, request: SliceRequest): Slice {
   const { namespace, start, end, reverse, limit, deadAtMs, withBodies } = request;
   if (deadAtMs === undefined) {
-    const { rows, sequence } = r.store.scanHeads(
-      { namespace, start, end, reverse, limit },
-      withBodies,
-    );
+    const { rows, sequence } = readRows(r, { namespace, start, end, reverse }, limit, withBodies);
     const last = rows[limit - 1];
     const rest = last === undefined ? null : rangeAfter(request, last);
     return { rows, gaps: [], sequence, rest, work: rows.length + QUERY_ROWS };
@@ -104,6 +101,18 @@ export function readSlice(r: DeadRowDeps, request: SliceRequest): Slice {
   return { rows, gaps: [...gaps], sequence: found.sequence, rest, work };
 }
 
+/** The first rows of a range, which it counts. @throws SqliteError */
+export function readRows(
+  r: Needs<"counters" | "store">,
+  range: ScanRange,
+  limit: number,
+  withBodies?: boolean,
+): ReturnType<RecordStore["scanHeads"]> {
+  const found = r.store.scanHeads({ ...range, limit }, withBodies);
+  r.counters.rangeRows += found.rows.length;
+  return found;
+}
+
 function bytesOf(rows: readonly PlacedRow[]): number {
   return rows.reduce((sum, row) => sum + (row.state === "record" ? row.head.length : 0), 0);
 }
@@ -129,7 +138,7 @@ function readOpen(
   const { rowsMin } = r.deadRuns;
   const isDead = (row: PlacedRow): boolean => skippableFromMs(r, row, deadAtMs) !== NEVER;
   for (let size = limit; ;) {
-    const { rows, sequence } = r.store.scanHeads({ ...open, limit: size }, withBodies);
+    const { rows, sequence } = readRows(r, open, size, withBodies);
     const isFull = rows.length === size;
     const isFirst = size === limit;
     if (!isFull || !rows.slice(isFirst ? -1 : -rowsMin).every(isDead)) {

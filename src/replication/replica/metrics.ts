@@ -9,6 +9,7 @@ export const COUNTED = {
   listContinuations: ["list_continuations", "Of those scans, the ones of a node that ran out."],
   listRows: ["list_rows", "Rows that those scans returned."],
   listTallies: ["list_tallies", "Tallies that this node requested for counts, its own included."],
+  rangeRows: ["range_rows", "Rows read here for lists, counts and the first states of watches."],
   forwards: ["forwards", "Puts forwarded to an owner."],
   counterAdds: ["counter_adds", "Adds to counters that this node coordinated."],
   counterShares: ["counter_shares", "Of those adds, the ones that began a new share."],

@@ -3,7 +3,13 @@ import { compareBytes } from "../../core/base/bytes.ts";
 import { orNull } from "../../core/base/or-null.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
 import type { PlacedRow, ScannedRow } from "../../storage/contract/record-store.ts";
-import { type DeadRowDeps, isSkippable, noteRuns, runsAhead } from "../replica/dead-rows.ts";
+import {
+  type DeadRowDeps,
+  isSkippable,
+  noteRuns,
+  readRows,
+  runsAhead,
+} from "../replica/dead-rows.ts";
 import type { ScanRange } from "../replica/dead-runs.ts";
 import type { StateTerms } from "./changes-message.ts";
 
@@ -38,7 +44,7 @@ export function stateSlice(
     return { run: { ...range, start, end } };
   }
   if (open === null) return { rows: [], read: 0, last: null, next: null };
-  const { rows } = r.store.scanHeads({ ...open, limit }, withValues);
+  const { rows } = readRows(r, open, limit, withValues);
   const last = rows[limit - 1]?.keyBytes ?? null;
   noteRuns(r, open, { rows, isFull: last !== null }, deadAtMs);
   // Also outside runs, which differ from source to source. A key that only some of them name costs a read.

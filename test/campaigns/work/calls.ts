@@ -62,6 +62,13 @@ function list(prefix: string, maxKeys: number, more = {}): Call {
     assert.equal((await Array.fromAsync(plain.list({ prefix, maxKeys, ...more }))).length, maxKeys);
 }
 
+function mirror(prefix: string, keys: number): Call {
+  return async ({ plain }) => {
+    await using opened = await plain.mirror(prefix);
+    assert.equal(opened.keys().length, keys);
+  };
+}
+
 function limit(algorithm: "local" | "fixed" | "sliding"): Call {
   return async ({ atomic, counters }) => {
     const common = { limit: 100, prefix: `${algorithm}:` };
@@ -83,6 +90,8 @@ const CALLS: Readonly<Record<string, Call>> = {
   "count-1k": async ({ plain }) => assert.equal(await plain.count({ prefix: "k:" }), LIVE_KEYS),
   "count-behind-1k-deleted": async ({ plain }) =>
     assert.equal(await plain.count({ prefix: "deleted:" }), 10),
+  "mirror-1k": mirror("k:", LIVE_KEYS),
+  "mirror-behind-1k-deleted": mirror("deleted:", 10),
   "deleteAll-100": async ({ plain }, round) =>
     assert.equal(await plain.deleteAll({ prefix: `all${round}:` }), 100),
   "getMany-1k": ({ plain }) => plain.getMany(keysOf("k:", 1_000)),
@@ -125,9 +134,9 @@ export async function countCalls(directory: string): Promise<Record<string, Coun
   const counts: Record<string, Counts> = {};
   for (const [name, call] of Object.entries(CALLS)) {
     await run(() => call(clients, 0));
-    const before = { requests, rows: await cluster.sumOf("gyre_list_rows_total") };
+    const before = { requests, rows: await cluster.sumOf("gyre_range_rows_total") };
     await run(() => call(clients, 1));
-    const scannedRows = (await cluster.sumOf("gyre_list_rows_total")) - before.rows;
+    const scannedRows = (await cluster.sumOf("gyre_range_rows_total")) - before.rows;
     counts[name] = { requests: requests - before.requests, scannedRows };
   }
   return counts;
