@@ -3,7 +3,7 @@
 import { keyBefore } from "../../core/base/bytes.ts";
 import type { NamespaceId } from "../../core/base/ids.ts";
 import { hashOf, partitionOf, RING_POSITIONS } from "../../core/base/key.ts";
-import { SCAN_SLICE_ROWS, TALLY_BYTES_MAX } from "../../core/base/limits.ts";
+import { SCAN_SLICE_ROWS, TALLY_BYTES_MAX, TALLY_ROWS } from "../../core/base/limits.ts";
 import { orNull } from "../../core/base/or-null.ts";
 import { ByteWriter } from "../../core/encoding/byte-writer.ts";
 import { isPending } from "../../core/intents/pending-rows.ts";
@@ -25,6 +25,9 @@ import { noteUnreadable } from "../replica/rows.ts";
 import { becomesDurable, readAheadOf } from "./scan-local.ts";
 
 type Deps = DeadRowDeps & Needs<"membership">;
+
+/** The keys and heads of a usual tally. A shard's buffer begins with its share, because growing it is slow. */
+const USUAL_BYTES = 128 * TALLY_ROWS;
 
 /**
  * Yields between slices, as a scan does.
@@ -127,7 +130,7 @@ class Tallies {
   #shardOf(partition: number): OpenTally {
     let shard = this.#shards.get(partition);
     if (shard === undefined) {
-      shard = { live: 0, isDecided: true, rows: new ByteWriter() };
+      shard = { live: 0, isDecided: true, rows: new ByteWriter(USUAL_BYTES / this.#partitions) };
       this.#shards.set(partition, shard);
     }
     return shard;
