@@ -1,5 +1,5 @@
 /** Renders the events of a watch as server-sent events (api.md, "Watch"). */
-import { base64Digits, concatBytes, utf8Encode } from "../../core/base/bytes.ts";
+import { base64Encode, concatBytes, utf8Encode } from "../../core/base/bytes.ts";
 import { Memo } from "../../core/collections/memo.ts";
 import type { KeyEvent, WatchEvent } from "../../replication/watch/events.ts";
 import { metadataJson, servedContentType } from "./representation.ts";
@@ -8,7 +8,6 @@ import { metadataJson, servedContentType } from "./representation.ts";
 export const COMMENT = utf8Encode(":\n\n");
 /** An empty id clears the reader's last one. */
 const RESET = utf8Encode("event: reset\nid:\ndata: {}\n\n");
-const AFTER_VALUE = utf8Encode('"}\n\n');
 
 const encoded = new Memo<KeyEvent, Uint8Array>();
 
@@ -35,21 +34,23 @@ function bytesOfEvent(event: WatchEvent): Uint8Array {
   return bytes;
 }
 
-function encodeKeyEvent({ key, shown, isExpired, revision }: KeyEvent): Uint8Array {
-  const head = { key, ...(revision !== null && { revision }) };
-  if (shown === null) return eventBytes("delete", { ...head, ...(isExpired && { expired: true }) });
-  const data = {
-    ...head,
+/** JSON leaves out the fields that are undefined. */
+function encodeKeyEvent(event: KeyEvent): Uint8Array {
+  const { key, shown } = event;
+  const revision = event.revision ?? undefined;
+  if (shown === null)
+    return eventBytes("delete", { key, revision, expired: event.isExpired || undefined });
+  return eventBytes("put", {
+    key,
+    revision,
     etag: shown.etag,
     size: shown.valueBytes,
     contentType: servedContentType(shown.contentType),
-    ...(shown.expiresAtMs !== 0 && { expiration: shown.expiresAtMs / 1000 }),
-    ...(shown.metadata !== "" && { metadata: metadataJson(shown.metadata) }),
+    expiration: shown.expiresAtMs === 0 ? undefined : shown.expiresAtMs / 1000,
+    metadata: shown.metadata === "" ? undefined : metadataJson(shown.metadata),
     siblings: shown.siblings,
-  };
-  if (shown.value === null) return eventBytes("put", data);
-  const beforeValue = `event: put\ndata: ${JSON.stringify(data).slice(0, -1)},"value":"`;
-  return concatBytes(utf8Encode(beforeValue), base64Digits(shown.value), AFTER_VALUE);
+    value: shown.value === null ? undefined : base64Encode(shown.value),
+  });
 }
 
 function eventBytes(name: string, data: object): Uint8Array {

@@ -116,9 +116,15 @@ function batchLength({ hub, listener }: CatchUp, keys: readonly NamedKey[]): num
   for (const { heads } of keys.slice(0, BATCH_KEYS)) {
     length++;
     if (!listener.withValues) continue;
-    const sizes = heads.flatMap((head) => head?.siblings.map(({ valueBytes }) => valueBytes) ?? []);
-    bytes += 2 * Math.max(0, ...sizes);
+    bytes += 2 * largestValueBytes(heads);
     if (bytes >= hub.limits.queueBytes) break;
   }
   return length;
+}
+
+function largestValueBytes(heads: NamedKey["heads"]): number {
+  let largest = 0;
+  for (const head of heads)
+    for (const { valueBytes } of head?.siblings ?? []) largest = Math.max(largest, valueBytes);
+  return largest;
 }

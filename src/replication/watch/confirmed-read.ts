@@ -201,8 +201,8 @@ export function shownOf(
   { withValue }: StateRequest,
 ): ShownValue {
   const isSent = withValue && isBytes(value) && valueBytes <= LARGE_VALUE_BYTES;
-  const described = { etag, stamp, valueBytes, contentType, metadata, expiresAtMs, siblings };
-  return { ...described, value: isSent ? value : null };
+  const sent = isSent ? value : null;
+  return { etag, stamp, valueBytes, contentType, metadata, expiresAtMs, siblings, value: sent };
 }
 
 function isLarge({ valueBytes }: Sibling): boolean {
