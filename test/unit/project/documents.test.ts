@@ -1,19 +1,18 @@
 /** The metrics, log events, error codes, commands and flags in the docs must exist. test/e2e runs the examples. */
 import { describe, expect, test } from "bun:test";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { basename, join, resolve } from "node:path";
+import { join, resolve } from "node:path";
 import { generatePages } from "../../../scripts/build/reference/pages.ts";
 import { createClient } from "../../../src/client/client.ts";
 import { resolveServeConfig } from "../../../src/config/config.ts";
 import { findUnknownVariables } from "../../../src/config/config-names.ts";
 import { SERVE_OPTION_KEYS } from "../../../src/config/config-options.ts";
 import { PROBLEM_CODES } from "../../../src/http/message/problem.ts";
-import { anchorsOf } from "../../support/anchors.ts";
 import { createFakePlatform } from "../../support/cli-platform.ts";
 import { COMMITS, PREVIOUS_RELEASE } from "../../support/harness/versions.ts";
 
 const ROOT = resolve(import.meta.dirname, "../../..");
-const PAGES = filesIn("docs", ".md").filter((path) => !path.startsWith("docs/decisions/"));
+const PAGES = filesIn("docs", ".md");
 const MANUAL = ["README.md", "CONTRIBUTING.md", "deploy/README.md", ...PAGES];
 const SOURCE = [...filesIn("src", ".ts"), ...filesIn("runtimes", ".ts")].map(text).join("\n");
 
@@ -53,19 +52,6 @@ describe("the pages", () => {
     const [table = ""] = rest.split("\n\n");
     expect(methods.length).toBeGreaterThan(20);
     expect(methods.filter((name) => !table.includes(`\`${name}(`))).toEqual([]);
-  });
-
-  test("exist, with their headings, wherever a message, an alert or a comment names one", () => {
-    const deployed = [".yaml", ".service", ".conf"].flatMap((ending) => filesIn("deploy", ending));
-    const all = [SOURCE, ...deployed.map(text)].join("\n");
-    const links = [...new Set(all.match(/\bdocs\/[\w/-]+\.md(?:#[\w-]+)?/g))];
-    const resolves = (link: string): boolean => {
-      const [page = "", heading] = link.split("#");
-      if (!existsSync(join(ROOT, page))) return false;
-      return heading === undefined || anchorsOf(text(page)).includes(heading);
-    };
-    expect(links.length).toBeGreaterThan(50);
-    expect(links.filter((link) => !resolves(link))).toEqual([]);
   });
 
   test("name only metrics that exist", () => {
@@ -184,46 +170,3 @@ async function commandExists([program, name = "", ...rest]: readonly string[]): 
   const help = (await helpOf([name, ...rest.slice(0, 1)].join(" "))) ?? (await helpOf(name));
   return help !== null && rest.every((word) => !word.startsWith("--") || help.includes(word));
 }
-
-describe("the decisions", () => {
-  const INDEX = "docs/decisions/README.md";
-  const pages = filesIn("docs/decisions", ".md")
-    .filter((path) => path !== INDEX)
-    .map((path) => ({ name: basename(path), number: parseInt(basename(path), 10), path }));
-  const numbers = pages.map(({ number }) => number);
-  /** The numbers that were merged into other pages, by the number of each such page. */
-  const merged = new Map(
-    [...text(INDEX).matchAll(/^\| ([\d, ]+) \| \[(\d+)\]/gm)].map(([, from = "", into]) => [
-      Number(into),
-      from.split(", ").map(Number),
-    ]),
-  );
-
-  test("use each number once", () => {
-    expect(pages.filter(({ name }) => !/^\d{4}-[a-z0-9-]+\.md$/.test(name))).toEqual([]);
-    const used = [...numbers, ...[...merged.values()].flat()];
-    expect(used.filter((number, at) => used.indexOf(number) !== at)).toEqual([]);
-  });
-
-  test("are each in the index, under their title", () => {
-    const entries = pages.map(
-      ({ name, path }) => `- [${text(path).slice(2, text(path).indexOf("\n"))}](${name})`,
-    );
-    const listed = [...(text(INDEX).match(/^- \[.+/gm) ?? [])];
-    expect(listed.sort()).toEqual(entries.sort());
-  });
-
-  test("are cited only by numbers and file names that exist", () => {
-    const files = [
-      ...MANUAL,
-      ...pages.map(({ path }) => path),
-      ...filesIn("test/simulation", ".ts"),
-    ];
-    const all = [SOURCE, ...files.map(text)].join("\n");
-    const cited = [...all.matchAll(/\bdecisions?\s+(\d+)\b/gi)].map(([, number]) => Number(number));
-    const names = [...all.matchAll(/\bdecisions\/(\d[\w-]+\.md)/g)].map(([, name]) => name);
-    expect(cited.length).toBeGreaterThan(50);
-    expect(cited.filter((number) => !numbers.includes(number))).toEqual([]);
-    expect(names.filter((name) => !pages.some((page) => page.name === name))).toEqual([]);
-  });
-});

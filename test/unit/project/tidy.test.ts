@@ -392,6 +392,7 @@ describe("text", () => {
       /\bcounter-?examples? \d/i,
       /\b(?:reliability|ecosystem|mission|research)(?:\.md|\/| \d)/,
       /\bissue #?\d/i,
+      /\bdecisions?(?: \d+\b|\/\d)/i,
     ];
     expect(absent.flatMap((pattern) => found(written, pattern))).toEqual([]);
   });
@@ -407,6 +408,25 @@ describe("text", () => {
 
   test("links between pages resolve, headings included", () => {
     expect(PAGES.flatMap(brokenLinks)).toEqual([]);
+  });
+
+  test("pages that a message, an alert or a comment names exist, with their headings", () => {
+    // These name invented pages, or those of another project.
+    const exempt = [
+      "scripts/build/bundled-components.mjs",
+      "scripts/check/layers/tidiness.ts",
+      "test/campaigns/evidence/history.test.ts",
+    ];
+    const citing = [...written, ...FILES.filter((path) => path.endsWith(".conf"))].filter(
+      (path) => !path.endsWith(".md") && !exempt.includes(path),
+    );
+    const cited = citing.flatMap((file) =>
+      [...text(file).matchAll(/\b(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g)].map(
+        ([link, path = "", heading]) => ({ written: `${file}: ${link}`, path, heading }),
+      ),
+    );
+    expect(cited.length).toBeGreaterThan(150);
+    expect(cited.filter(isBroken).map((link) => link.written)).toEqual([]);
   });
 
   test("files that a page names exist", () => {
@@ -460,12 +480,14 @@ function linksOf(page: string): Link[] {
   });
 }
 
+function isBroken({ path, heading }: Link): boolean {
+  if (!existsSync(join(ROOT, path))) return true;
+  return heading !== undefined && !anchorsOf(text(path)).includes(heading);
+}
+
 function brokenLinks(page: string): string[] {
   return linksOf(page)
-    .filter(({ path, heading }) => {
-      if (!existsSync(join(ROOT, path))) return true;
-      return heading !== undefined && !anchorsOf(text(path)).includes(heading);
-    })
+    .filter(isBroken)
     .map(({ written }) => `${page}: ${written}`);
 }
 
