@@ -1,4 +1,7 @@
-/** The entry point of gyre/testing: a real node in memory, whose clock and faults a test controls (decision 120). */
+/**
+ * The entry point of gyre/testing: a real node in memory, whose clock and faults a test controls
+ * (docs/internals/embedding.md#the-test-store).
+ */
 import "./embedded/check-node.cts";
 import "./embedded/check-globals.cts";
 import { checkStoreOptions } from "./testing/checks.ts";

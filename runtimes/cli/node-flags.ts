@@ -1,4 +1,4 @@
-/** Flags that V8 reads before the program starts. See docs/decisions/0025-where-the-time-goes.md. */
+/** Flags that V8 reads before the program starts. See docs/development/profiling.md#v8s-settings. */
 export const NODE_FLAGS: readonly string[] = [
   // Requests live for a few ms, so a larger young generation is collected less often and promotes less. Beyond this
   // size it only costs memory.

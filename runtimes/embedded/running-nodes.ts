@@ -1,6 +1,6 @@
 /**
  * The embedded nodes of this process, by data directory. Hot reloading runs `createNode` again while the first node is
- * still running, so a second call gets the running node (docs/decisions/0035-a-node-in-an-application.md).
+ * still running, so a second call gets the running node (docs/internals/embedding.md#an-embedded-node-never-exits).
  */
 import { realpathSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";

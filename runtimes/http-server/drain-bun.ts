@@ -1,6 +1,6 @@
 /**
  * Prepares the orderly stop of Bun.serve, which stops listening and closes idle connections in one step
- * (docs/decisions/0050-draining-connections.md). That step loses no request if none is in transit. So responses are
+ * (docs/internals/http.md#draining-connections). That step loses no request if none is in transit. So responses are
  * held until then: a client that waits for one neither sends on its connection nor opens another.
  */
 import { sleep } from "../system/real-timers.ts";

@@ -1,4 +1,4 @@
-/** The orderly stop of a node:http server (docs/decisions/0050-draining-connections.md). */
+/** The orderly stop of a node:http server (docs/internals/http.md#draining-connections). */
 import type { Server, ServerResponse } from "node:http";
 import type { Server as Acceptor, Socket } from "node:net";
 import { LISTEN_BACKLOG } from "../../src/env/listen-backlog.ts";

@@ -1,5 +1,5 @@
 /**
- * Resolves the host names of peers, apart from the connections that need them (docs/decisions/0006-peer-transport.md).
+ * Resolves the host names of peers, apart from the connections that need them (docs/internals/protocol.md#host-names).
  *
  * A lookup cannot be cancelled, and may outlast any connection: with a dead first name server, each takes 5 s. So a
  * lookup belongs to its name. One runs at a time, connections wait for it only while that is useful, and its result

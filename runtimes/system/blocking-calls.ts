@@ -1,7 +1,7 @@
 /**
  * Lets another thread tell a long call from a hang. The event loop announces each call of SQLite in shared memory,
  * because any of them may take as long as the database is large. The other thread asks the kernel whether the call
- * makes progress. See docs/decisions/0115-long-work-and-failed-restarts.md.
+ * makes progress. See docs/internals/supervisor.md#long-work-is-spared-while-it-progresses.
  */
 import { readlinkSync } from "node:fs";
 import process from "node:process";

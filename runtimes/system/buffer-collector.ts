@@ -1,6 +1,6 @@
 /**
  * Frees short-lived buffers by minor garbage collections. Left alone, V8 starts a full collection for every 32 MiB of
- * new buffers, and a request with a large value leaves several behind (docs/decisions/0025-where-the-time-goes.md).
+ * new buffers, and a request with a large value leaves several behind (docs/development/profiling.md#large-buffers).
  */
 import { setTimeout } from "node:timers";
 import { getHeapStatistics, setFlagsFromString } from "node:v8";

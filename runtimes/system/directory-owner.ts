@@ -1,7 +1,7 @@
 /**
  * Root may run a command on a data directory that belongs to the node's user. What it creates there must belong to that
  * user too, or the node could not start. And that user's links must not lead root to other files
- * (docs/decisions/0119-recovery-in-one-step.md).
+ * (docs/internals/data-directory.md#commands-that-run-as-root).
  */
 import {
   closeSync,

@@ -1,7 +1,7 @@
 /**
- * Lets the one node of a test store stand for a cluster of any size, in any regions (decision 120). A node refuses a
- * region that has no member, and a request for more replicas than there are nodes. So its requests are translated here,
- * and the node still checks everything else.
+ * Lets the one node of a test store stand for a cluster of any size, in any regions
+ * (docs/internals/embedding.md#the-test-store). A node refuses a region that has no member, and a request for more
+ * replicas than there are nodes. So its requests are translated here, and the node still checks everything else.
  */
 import { PLACEMENT_RULES, type PlacementPolicy } from "../../src/node.ts";
 import type { ClientFetch } from "../http-server/listener.ts";

@@ -65,7 +65,8 @@ export class PeerTls implements PeerTlsStatus, PlaintextSwitch {
     env: TlsEnv,
     secrets?: ClusterSecrets,
   ): Promise<PeerTls> {
-    // Deno does not verify certificates reliably (docs/decisions/0038-one-port-with-and-without-tls.md).
+    // Deno does not verify certificates reliably
+    // (docs/internals/protocol/authentication.md#one-port-with-and-without-tls).
     if ("Deno" in globalThis) {
       throw new Error(
         "Cannot use TLS between nodes on Deno: run this node on Node or Bun, or give it --peer-tls off, and no " +

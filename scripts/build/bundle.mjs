@@ -1,5 +1,5 @@
 // Bundles the program into one file for a runtime. The package, the image, `npm start` and the Node executable all run
-// such a file. See docs/decisions/0092-one-bundle.md.
+// such a file. See docs/internals/builds.md#one-bundle.
 import { mkdirSync, realpathSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { buildSync } from "esbuild";

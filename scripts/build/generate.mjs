@@ -1,5 +1,5 @@
 // `npm run generate`: writes the code that is not committed, which is the dashboard's bundle, the scripts of the worker
-// threads and the systemd units. See docs/decisions/0065-dashboard-bundle.md.
+// threads and the systemd units. See docs/internals/builds.md#generated-code.
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";

@@ -1,6 +1,6 @@
 /**
  * `npm run build:node [-- FILE]`: builds dist/gyre-node, a Node "single executable application" that embeds Gyre
- * and better-sqlite3. See docs/decisions/0007-single-executables.md.
+ * and better-sqlite3. See docs/internals/builds.md#executables.
  */
 import { execFileSync } from "node:child_process";
 import { mkdirSync, rmSync, statSync, writeFileSync } from "node:fs";

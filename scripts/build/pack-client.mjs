@@ -1,5 +1,5 @@
 // `node scripts/build/pack-client.mjs DIR`: writes gyre-client-VERSION.tgz, the client and the adapters without the server
-// (decision 127). Its modules are those of the package gyre, at the same paths.
+// (docs/internals/builds.md#the-clients-package). Its modules are those of the package gyre, at the same paths.
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

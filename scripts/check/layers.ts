@@ -1,7 +1,7 @@
 /**
  * Checks that the tools enforce the layer boundaries and the style rules. Plants one violation of each rule in a copy
  * of the project, runs each tool once, and fails unless every violation is reported in the file that contains it
- * (docs/decisions/0001-layers.md).
+ * (docs/internals/architecture.md#tools-enforce-the-layers).
  *
  *   npm run layers
  */

@@ -1,6 +1,6 @@
 /**
  * Every operation of every interface passes through here exactly once. A rule that must hold for all of them belongs
- * here (docs/decisions/0079-one-entry.md).
+ * here (docs/internals/architecture.md#one-entry).
  */
 import { assert } from "../core/base/assert.ts";
 import type { Admission, AdmissionDemand } from "./admission/admission.ts";

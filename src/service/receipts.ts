@@ -1,5 +1,6 @@
 /**
- * Refuses atomic writes that may have been valid at an earlier attempt (decision 61).
+ * Refuses atomic writes that may have been valid at an earlier attempt
+ * (docs/internals/atomic.md#a-receipt-comes-before-a-refusal).
  *
  * An invalid write only looks its receipt up, so its idempotency key stays usable. A write above the quota is sent
  * under a condition that never holds. That finds the receipt too, or else leaves one that refuses the attempts still

@@ -1,6 +1,6 @@
 /**
  * The cache behind `stale=`: recent results of gets, "not found" included. Only their age bounds how stale they are,
- * because a node does not hear of writes that pass through others (docs/decisions/0058-reads-in-the-region.md).
+ * because a node does not hear of writes that pass through others (docs/internals/http.md#cached-gets).
  */
 import { LRUCache } from "lru-cache";
 import type { Key } from "../core/base/key.ts";

@@ -1,4 +1,7 @@
-/** The drop-in that makes the node wait for its disk (docs/decisions/0099-setup.md). */
+/**
+ * The drop-in that makes the node wait for its disk
+ * (docs/internals/deployment.md#setup-never-starts-an-empty-node-beside-data).
+ */
 import { utf8Encode } from "../core/base/bytes.ts";
 import { readVariables } from "./options-file.ts";
 

@@ -1,4 +1,4 @@
-/** Applies the plan to this machine, and starts its node (docs/decisions/0099-setup.md). */
+/** Applies the plan to this machine, and starts its node (docs/internals/deployment.md#setup-keeps-no-state). */
 
 import { CliError } from "../program/platform/errors.ts";
 import type { Machine } from "../program/platform/machine.ts";

@@ -2,7 +2,7 @@
  * `gyre setup --replace`: starts the node with the `--replace` of `gyre serve`, which the cluster grants only for a
  * machine that is down. A refused node would keep asking, and take the place of a live machine during its next reboot.
  * So this command withdraws the request, and systemd does if the command is killed
- * (docs/decisions/0119-recovery-in-one-step.md).
+ * (docs/internals/deployment.md#replacing-a-machine-takes-one-step).
  */
 import { NOT_ADMITTED, NOT_IN_LAYOUT } from "../core/text/admission-text.ts";
 import { shellWord } from "../core/text/shell-word.ts";

@@ -4,7 +4,7 @@ import { bundleText } from "./bundle-text.mjs";
 
 /**
  * Each `NAME-script.ts` in runtimes/ as a string in `NAME-script.generated.ts`, from which a worker thread starts. See
- * docs/decisions/0007-single-executables.md.
+ * docs/internals/builds.md#generated-code.
  * @param {string} root
  * @returns {import("./stamp.mjs").Module[]}
  */

@@ -1,6 +1,7 @@
 /**
- * The format of a value that is too large for one atomic key (decision 68). It is cut into immutable chunks, and its
- * own key holds a manifest as metadata, and no content. A reader ignores any that was stored:
+ * The format of a value that is too large for one atomic key (docs/internals/adapter-format.md#large-atomic-values). It
+ * is cut into immutable chunks, and its own key holds a manifest as metadata, and no content. A reader ignores any that
+ * was stored:
  *
  *   manifest       = {"gyre-chunks-v1": write, "gyre-chunks-replaced": [write, ...], "gyre-chunks-metadata": any}
  *   write          = {"id": id, "bytes": length}

@@ -1,6 +1,7 @@
 /**
- * Maps a host's keys, which are any strings, to names that Gyre accepts (decision 68). A name is the prefix and the
- * key. If that is not a legal key, the name is its start and a digest, and the value begins with the key:
+ * Maps a host's keys, which are any strings, to names that Gyre accepts (docs/internals/adapter-format.md#keys). A name
+ * is the prefix and the key. If that is not a legal key, the name is its start and a digest, and the value begins with
+ * the key:
  *
  *   name  = head "#sha256:" hex(SHA-256(JSON(prefix + key)))
  *   value = JSON(key) LF content

@@ -1,6 +1,6 @@
 /**
- * The rules by which a restore point is taken of a cluster (docs/decisions/0086-restore-points.md). The simulator runs
- * this file as it is.
+ * The rules by which a restore point is taken of a cluster
+ * (docs/internals/backup-format.md#increments-follow-the-members-sequences). The simulator runs this file as it is.
  */
 import {
   type BackupPageHead,

@@ -1,5 +1,6 @@
 /**
- * Lets the addresses of `--url` take turns, so that no single node coordinates a whole restore (decision 77).
+ * Lets the addresses of `--url` take turns, so that no single node coordinates a whole restore
+ * (docs/internals/backup-format.md#a-restore-checks-every-key).
  *
  * A turn is one attempt at one address. If it fails, the address rests, and the caller takes the ordinary way through
  * the session, which fails over, retries and reports errors. The session's limit on requests covers both ways, so more

@@ -1,4 +1,4 @@
-/** `gyre setup`: installs and starts this machine's node (docs/decisions/0099-setup.md). */
+/** `gyre setup`: installs and starts this machine's node (docs/internals/deployment.md#setup-keeps-no-state). */
 
 import { EXIT, usageError } from "../../program/platform/errors.ts";
 import { checkMachine, printJoinToken, setUp } from "../../setup/install-node.ts";

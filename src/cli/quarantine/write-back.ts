@@ -1,6 +1,6 @@
 /**
  * Writes one quarantined row back, as an ordinary new write. Merging the old row instead could replace values that its
- * context covers (docs/decisions/0118-quarantine-and-repair-on-request.md).
+ * context covers (docs/internals/node-backups.md#an-operator-settles-the-quarantine).
  */
 
 import type { GyreClient } from "../../client/client.ts";

@@ -1,8 +1,8 @@
 /**
- * How large the batches of one namespace may be at one endpoint (decision 110). A node admits a batch of any size,
- * however far it overdraws a rate limit, and gets beyond the response's limit must be sent again. So batches start
- * small, and grow as responses tell the limit and the sizes of values. It is plain data, which the requests of a Worker
- * may share.
+ * How large the batches of one namespace may be at one endpoint (docs/internals/client.md#batches-are-the-last-resort).
+ * A node admits a batch of any size, however far it overdraws a rate limit, and gets beyond the response's limit must
+ * be sent again. So batches start small, and grow as responses tell the limit and the sizes of values. It is plain
+ * data, which the requests of a Worker may share.
  */
 import type { HttpResponse } from "../contract/http.ts";
 import { jsonOf } from "../transport/failures.ts";

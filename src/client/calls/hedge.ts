@@ -1,4 +1,7 @@
-/** Hedged requests (Dean and Barroso, "The Tail at Scale", 2013). Decisions 63 and 109 say which requests, and when. */
+/**
+ * Hedged requests (Dean and Barroso, "The Tail at Scale", 2013). docs/internals/client.md#hedging says which requests,
+ * and when.
+ */
 
 import {
   type ClientError,

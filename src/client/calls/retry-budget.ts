@@ -1,7 +1,7 @@
 /**
  * Limits failed retries to a tenth of the calls, because unlimited retries multiply the load on a struggling cluster
- * (decision 109). It is a token bucket, like gRPC's retry throttling (gRFC A6), in which a retry only borrows its
- * token.
+ * (docs/internals/client.md#a-slow-node-has-not-failed). It is a token bucket, like gRPC's retry throttling (gRFC A6),
+ * in which a retry only borrows its token.
  */
 export const TOKENS_MAX = 10;
 export const TOKENS_PER_CALL = 0.1;

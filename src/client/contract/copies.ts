@@ -1,6 +1,7 @@
 /**
  * A process can have several copies of these modules: an application has gyre-client, and its tests have gyre/testing.
- * Errors and requests pass between the copies, so registered symbols identify them (decision 127).
+ * Errors and requests pass between the copies, so registered symbols identify them
+ * (docs/internals/builds.md#the-clients-package).
  */
 
 /**

@@ -2,7 +2,7 @@
  * Next.js replaces `fetch`, `Date` and `crypto.getRandomValues` to find out what a page depends on. With Cache
  * Components, a prerender fails if it reads the time or random bytes. A write needs both for its id, which never shows
  * in a page, and its `fetch` already makes Next.js leave it to a request. So ids use what Next.js does not replace
- * (decision 122).
+ * (docs/internals/client.md#nextjs).
  */
 
 /** Set by Next.js when it replaces `fetch`. Unlike the marks on the function, it survives a further wrapper. */

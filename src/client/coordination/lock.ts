@@ -1,4 +1,4 @@
-/** The entry point of gyre-client/lock: locks with a lease and a fencing token (decision 75). */
+/** The entry point of gyre-client/lock: locks with a lease and a fencing token (docs/internals/locks.md#locks). */
 
 import { checkCall, checkFunction, checkType } from "../contract/checks.ts";
 import { brand } from "../contract/copies.ts";

@@ -1,6 +1,6 @@
 /**
- * The next turn at a lock (decision 75). A waiter reserves it in a side key, and others leave the lock alone.
- * Only fairness depends on this, never mutual exclusion.
+ * The next turn at a lock (docs/internals/locks.md#locks). A waiter reserves it in a side key, and others leave the
+ * lock alone. Only fairness depends on this, never mutual exclusion.
  */
 import { isRateLimited } from "../contract/errors.ts";
 import type { CallOptions } from "../contract/types.ts";

@@ -1,6 +1,6 @@
 /**
- * Keeps different windows on one key apart (decision 75). A key's metadata names the window that uses it. Any other
- * window counts in a side key, for as long as that lives.
+ * Keeps different windows on one key apart (docs/internals/locks.md#limiters). A key's metadata names the window that
+ * uses it. Any other window counts in a side key, for as long as that lives.
  */
 import { LOG_SLACK_MS } from "../../core/atomic/window-log.ts";
 import type { GyreClient, GyreValue } from "../contract/types.ts";

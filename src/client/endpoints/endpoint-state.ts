@@ -1,6 +1,7 @@
 /**
- * The one judge of an endpoint (decision 109). Calls, watches and probes report events, and read the result. All
- * clients of a scope share it, so it holds no promise: a Worker's request must not await another's.
+ * The one judge of an endpoint (docs/internals/client.md#a-slow-node-has-not-failed). Calls, watches and probes report
+ * events, and read the result. All clients of a scope share it, so it holds no promise: a Worker's request must not
+ * await another's.
  */
 
 import {

@@ -1,7 +1,7 @@
 /**
  * Watches the node of a slow attempt, to tell one that is merely slow from one that is frozen or cut off from its
- * majority (decision 109). It polls the result of the shared probe, because a Worker's request must not await
- * another's promise.
+ * majority (docs/internals/client.md#a-slow-node-has-not-failed). It polls the result of the shared probe, because a
+ * Worker's request must not await another's promise.
  */
 
 import type { Link, Outgoing } from "../transport/request.ts";

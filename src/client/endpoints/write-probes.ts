@@ -1,4 +1,7 @@
-/** The probes on behalf of a write that must not be repeated (decision 63). None is sent while all is well. */
+/**
+ * The probes on behalf of a write that must not be repeated (docs/internals/client.md#leaving-a-dead-node). None is
+ * sent while all is well.
+ */
 
 import { type ClientError, GyreConnectionError, isTimeout } from "../contract/errors.ts";
 import { failedRequestOf } from "../transport/attempt.ts";

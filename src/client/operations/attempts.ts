@@ -1,4 +1,7 @@
-/** Decides when a read-modify-write call may make its next request, and when it must give up (decision 111). */
+/**
+ * Decides when a read-modify-write call may make its next request, and when it must give up
+ * (docs/internals/client.md#conflicting-calls-take-turns).
+ */
 
 import {
   type ClientError,

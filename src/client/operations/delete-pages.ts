@@ -1,4 +1,7 @@
-/** The pages of `deleteAll`, whose contexts spare the deletes their own read (decision 130). */
+/**
+ * The pages of `deleteAll`, whose contexts spare the deletes their own read
+ * (docs/internals/plain-writes.md#a-delete-reads-all-owners-first).
+ */
 
 import type { BatchOperation, ListedKey, ListPage, ListPageOptions } from "../contract/types.ts";
 import type { Requester } from "../transport/request.ts";

@@ -1,4 +1,7 @@
-/** Deletes many keys in paced batches, for `deleteAll`, the command, the dashboard and the adapters (decision 95). */
+/**
+ * Deletes many keys in paced batches, for `deleteAll`, the command, the dashboard and the adapters
+ * (docs/internals/client.md#bulk-jobs-fit-the-rate-limit).
+ */
 
 import { GyreConnectionError, GyreError, isRateLimited, retryAfterMs } from "../contract/errors.ts";
 import { isForeign, type Sources } from "./own-errors.ts";

@@ -1,6 +1,7 @@
 /**
- * Queues the read-modify-write calls of one client that compete for a key (decision 111). Only speed depends on this:
- * the node still checks every write. A key has a queue only while a call holds or awaits its turn.
+ * Queues the read-modify-write calls of one client that compete for a key
+ * (docs/internals/client.md#conflicting-calls-take-turns). Only speed depends on this: the node still checks every
+ * write. A key has a queue only while a call holds or awaits its turn.
  */
 
 import type { ClientWorld } from "../contract/http.ts";

@@ -1,4 +1,7 @@
-/** Decides what a backlog needs beyond waiting: more connections, or as the last resort, batches (decision 110). */
+/**
+ * Decides what a backlog needs beyond waiting: more connections, or as the last resort, batches
+ * (docs/internals/client.md#batches-are-the-last-resort).
+ */
 
 import { mayBatchUnasked, operationOf } from "../batching/operation.ts";
 import type { Durations } from "./durations.ts";

@@ -1,7 +1,7 @@
 /**
- * Bounds the requests in flight, and so the connections, over all clients of a scope (decision 110). It sits below the
- * retry loop. The clients with the same `connections` share a queue for each endpoint. Probes and the renewals of
- * leases pass it by.
+ * Bounds the requests in flight, and so the connections, over all clients of a scope
+ * (docs/internals/client.md#connections-are-bounded). It sits below the retry loop. The clients with the same
+ * `connections` share a queue for each endpoint. Probes and the renewals of leases pass it by.
  */
 
 import type { Attempt } from "../transport/attempt.ts";

@@ -1,7 +1,7 @@
 /**
- * One call of `fetch`, and what the client can do about its connection (decision 126). It keeps Node and Deno on
- * HTTP/1.1. On Node it also sees whether the request has left, and closes a socket that still connects at an abort.
- * The application's own dispatcher or Deno client always stays in use.
+ * One call of `fetch`, and what the client can do about its connection (docs/internals/client.md#beneath-fetch). It
+ * keeps Node and Deno on HTTP/1.1. On Node it also sees whether the request has left, and closes a socket that still
+ * connects at an abort. The application's own dispatcher or Deno client always stays in use.
  */
 import { isInNextJs } from "../contract/next-js.ts";
 import type { Dispatcher } from "../undici/interface.ts";

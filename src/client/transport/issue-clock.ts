@@ -1,4 +1,7 @@
-/** The clock that dates writes: the client's own, or the cluster's where the two differ (decision 63). */
+/**
+ * The clock that dates writes: the client's own, or the cluster's where the two differ
+ * (docs/internals/client.md#write-ids-and-issue-times).
+ */
 import type { ClientWorld } from "../contract/http.ts";
 import { untrackedNowMs } from "../contract/next-js.ts";
 

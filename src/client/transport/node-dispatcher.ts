@@ -1,6 +1,6 @@
 /**
  * Sends a request through the dispatcher beneath Node's `fetch`, at a fraction of the cost. The bytes on the wire, the
- * results and the errors are those of `fetch` (decision 126).
+ * results and the errors are those of `fetch` (docs/internals/client.md#beneath-fetch).
  */
 import type { Bytes } from "../contract/wire.ts";
 import { dispatchOptionsOf } from "../undici/dispatch-options.ts";

@@ -1,7 +1,7 @@
 /**
  * Finds out whether an application has put anything between the client and the network. A wrapper of `fetch`, or an
  * interceptor of Node's dispatcher, may add the credentials of whoever is calling. It must then see each call by
- * itself. Every doubt counts as a wrapper, which costs only speed (decision 126).
+ * itself. Every doubt counts as a wrapper, which costs only speed (docs/internals/client.md#beneath-fetch).
  */
 import { isInNextJs } from "../contract/next-js.ts";
 import type { Dispatcher } from "../undici/interface.ts";

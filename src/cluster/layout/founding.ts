@@ -1,7 +1,8 @@
 /**
  * Creates the cluster among nodes that all have the same `--founders`, or says why not
- * (docs/decisions/0096-founders.md). The first founder creates it only after every founder has durably reserved its id.
- * So any founder that keeps its disk prevents a second cluster, even if it never heard that the first was created.
+ * (docs/internals/membership.md#every-founder-reserves-the-cluster). The first founder creates it only after every
+ * founder has durably reserved its id. So any founder that keeps its disk prevents a second cluster, even if it never
+ * heard that the first was created.
  */
 
 import { decode, encode } from "@msgpack/msgpack";

@@ -1,7 +1,7 @@
 /**
  * Replaces a gossiped entry by a short heartbeat if the peer has the rest of it, and rebuilds the entry at the peer.
  * The compression is lossless, so gossip merges the same entries as without it
- * (docs/decisions/0124-gossip-sends-heartbeats.md).
+ * (docs/internals/membership.md#heartbeats-replace-entries).
  *
  * An entry's content is all but the figures that also change on an idle member. A peer is believed to have a content
  * once its process has sent it, or has responded to a request with it. Sending a response proves nothing, because it

@@ -1,6 +1,6 @@
 /**
  * Finds the members that are up, but that this node cannot reach. The failure detector never does, because other
- * members vouch for them. The result is for the operator only (docs/decisions/0089-cut-links.md).
+ * members vouch for them. The result is for the operator only (docs/internals/membership.md#cut-links).
  */
 import type { NodeId } from "../../core/base/ids.ts";
 import { stallMs } from "../../core/layout/failure-detector.ts";

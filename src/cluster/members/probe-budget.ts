@@ -1,6 +1,6 @@
 /**
- * Makes probes back off while they are slow (docs/decisions/0128-probe-budgets.md). Every lost request is a reason to
- * probe, so nodes that are short of processor time would otherwise keep each other overloaded for ever.
+ * Makes probes back off while they are slow (docs/internals/membership.md#probes-have-budgets). Every lost request is a
+ * reason to probe, so nodes that are short of processor time would otherwise keep each other overloaded for ever.
  *
  * It is a token bucket, like a retry budget. A probe takes a token, and returns it if it ends promptly. The tokens of
  * slow probes are earned back by prompt gossip exchanges. A dead peer or a cut link leaves most of those working, so

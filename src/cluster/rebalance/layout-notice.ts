@@ -1,7 +1,7 @@
 /**
  * A sole voter admits nodes on its own. If it then lost its disk while the newcomer was down, the other members would
  * vouch for an outdated layout. So before it decides, each of them durably notes that a newer layout may follow, and
- * vouches for none until it has that one (decision 20).
+ * vouches for none until it has that one (docs/internals/membership.md#after-a-lost-database).
  */
 
 import type { NodeId } from "../../core/base/ids.ts";

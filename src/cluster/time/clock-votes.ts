@@ -1,6 +1,6 @@
 /**
  * The nodes of a machine read one clock, so a machine has one vote in every median and majority of clocks
- * (docs/decisions/0070-agreed-time.md). This node's machine votes through the local clock, and any other machine
+ * (docs/internals/time.md). This node's machine votes through the local clock, and any other machine
  * through the newest sample of its nodes, which is the first to show that its clock has been set.
  */
 import type { MachineId, NodeId } from "../../core/base/ids.ts";

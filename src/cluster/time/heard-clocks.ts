@@ -1,6 +1,6 @@
 /**
  * The agreed time: the median of this node's wall clock and the other machines' clocks that it has sampled
- * (docs/decisions/0070-agreed-time.md). A sample is an interval, because the peer read its clock at an unknown point of
+ * (docs/internals/time.md). A sample is an interval, because the peer read its clock at an unknown point of
  * the round trip. The local clock is used as it is wherever the samples allow that.
  */
 import type { NodeId } from "../../core/base/ids.ts";

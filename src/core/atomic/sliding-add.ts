@@ -1,4 +1,7 @@
-/** An add to a sliding window: the step of a rate limiter that the key's writer can take for it (decision 75). */
+/**
+ * An add to a sliding window: the step of a rate limiter that the key's writer can take for it
+ * (docs/internals/locks.md#limiters).
+ */
 import { byteString, utf8Encode } from "../base/bytes.ts";
 import { ATOMIC_VALUE_BYTES_MAX } from "../base/limits.ts";
 import type { SlidingAdd } from "./operations.ts";

@@ -10,7 +10,7 @@ export interface Listed {
 /**
  * An unordered set for short-lived items, such as requests in flight. A long-lived Set would retain removed items: V8
  * reallocates its table every few changes, and an old table keeps its entries alive until the next full garbage
- * collection (docs/decisions/0025-where-the-time-goes.md).
+ * collection (docs/development/profiling.md#garbage-collection).
  */
 export class Roster<Item extends Listed> {
   readonly #items: Item[] = [];

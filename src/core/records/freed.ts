@@ -1,6 +1,6 @@
 /**
- * Frees expired values before their record may be reaped (docs/decisions/0093-freeing-expired-values.md). Each becomes
- * a tombstone that takes its place among concurrent writes, so every read has the same result as before.
+ * Frees expired values before their record may be reaped (docs/internals/usage.md#expired-values-are-freed). Each
+ * becomes a tombstone that takes its place among concurrent writes, so every read has the same result as before.
  */
 import type { ActorId } from "../base/ids.ts";
 import { dataOf } from "./atomic-columns.ts";

@@ -1,6 +1,6 @@
 /**
  * What a session keeps of the entries that it evicts: which keys they may have been of, and where their writes were.
- * That is enough to find those writes again with a wider read (docs/decisions/0012-sessions.md).
+ * That is enough to find those writes again with a wider read (docs/internals/sessions.md#eviction).
  */
 import type { Hash64 } from "../base/hasher.ts";
 

@@ -1,4 +1,4 @@
-/** Routes both of Cloudflare's KV protocols (docs/decisions/0066-cloudflare-protocols.md). */
+/** Routes both of Cloudflare's KV protocols (docs/internals/http.md#cloudflares-protocols). */
 
 import { parseNamespaceName } from "../../core/base/key-rules.ts";
 import { CLOUDFLARE_DRAIN_BYTES_MAX } from "../../core/base/limits.ts";

@@ -1,6 +1,7 @@
 /**
  * The titles of namespaces. They are ordinary keys, so nodes replicate them and backups contain them
- * (decision 66). Callers check the rights. All functions throw an HttpProblem or a Refusal.
+ * (docs/internals/http.md#titles-of-namespaces). Callers check the rights. All functions throw an HttpProblem or a
+ * Refusal.
  */
 
 import { EVERYTHING } from "../../core/access/permit.ts";

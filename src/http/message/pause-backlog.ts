@@ -1,7 +1,7 @@
 /**
  * A process that was paused finds old requests in its sockets and its accept queue, whose clients have long failed
  * over. They look like new ones, so every request counts as old until that backlog has been read
- * (docs/decisions/0016-restored-rows-and-copies.md).
+ * (docs/internals/http.md#undated-writes-are-refused-after-a-pause).
  */
 import { BACKLOG_MAX_MS, BACKLOG_MIN_MS, LONG_PAUSE_MS } from "../../core/base/limits.ts";
 import { type MachineClock, withoutSkips } from "../../env/clock.ts";

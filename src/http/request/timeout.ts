@@ -1,4 +1,7 @@
-/** The Gyre-Timeout header: how long the client will wait for the response (decision 109). */
+/**
+ * The Gyre-Timeout header: how long the client will wait for the response
+ * (docs/internals/client.md#a-slow-node-has-not-failed).
+ */
 
 import { invalid } from "../../service/refusal.ts";
 

@@ -1,6 +1,6 @@
 /**
- * Finds the receipt of a write without leaving one (decision 61): for a write that is invalid now, or that full disks
- * have refused. Its first attempt may have been stored all the same.
+ * Finds the receipt of a write without leaving one (docs/internals/atomic.md#a-receipt-comes-before-a-refusal): for a
+ * write that is invalid now, or that full disks have refused. Its first attempt may have been stored all the same.
  */
 import type { AtomicWrite } from "../../core/atomic/apply.ts";
 import type { RetryId } from "../../core/atomic/operations.ts";

@@ -1,5 +1,6 @@
 /**
- * Proves that entries of a backup are restored, without reading their values back (decision 77).
+ * Proves that entries of a backup are restored, without reading their values back
+ * (docs/internals/backup-format.md#the-check).
  *
  * A key is proven if a majority of its owners holds the entry's stamp and hash as its only value, and no owner that
  * responds holds anything else. A strict quorum read could have returned just that value, and no write that a majority

@@ -1,6 +1,7 @@
 /**
- * One page of an incremental backup, in key order (docs/decisions/0086-restore-points.md). The members first name the
- * keys that have changed since their positions. Those keys are then read from all members, as in a full backup.
+ * One page of an incremental backup, in key order
+ * (docs/internals/backup-format.md#increments-follow-the-members-sequences). The members first name the keys that have
+ * changed since their positions. Those keys are then read from all members, as in a full backup.
  */
 import { base64UrlDecode, base64UrlEncode } from "../../core/base/bytes.ts";
 import type { NodeId } from "../../core/base/ids.ts";

@@ -1,4 +1,4 @@
-/** How wide a session's get must read, and which nodes hold what it finds (docs/decisions/0012-sessions.md). */
+/** How wide a session's get must read, and which nodes hold what it finds (docs/internals/sessions.md). */
 import type { NodeId } from "../../core/base/ids.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
 import { movedOf } from "../../core/layout/layout.ts";

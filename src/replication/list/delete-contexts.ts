@@ -1,4 +1,7 @@
-/** Decides where the scans of a list can stand in for the read before a delete (decision 130). */
+/**
+ * Decides where the scans of a list can stand in for the read before a delete
+ * (docs/internals/plain-writes.md#a-delete-reads-all-owners-first).
+ */
 
 import { hasClusterVersion } from "../../cluster/members/new-features.ts";
 import type { PartitionId } from "../../core/base/ids.ts";

@@ -1,6 +1,6 @@
 /**
  * Frees the expired values of namespaces that take more space than their quota, without waiting for the grace period
- * (docs/decisions/0093-freeing-expired-values.md). A shard's first owner finds them, and asks the other owners.
+ * (docs/internals/usage.md#expired-values-are-freed). A shard's first owner finds them, and asks the other owners.
  */
 import type { MessageHandlers } from "../../cluster/peers/wire/peer-channel.ts";
 import { equalBytes, keyAfter } from "../../core/base/bytes.ts";

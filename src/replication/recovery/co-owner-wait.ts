@@ -1,7 +1,7 @@
 /**
  * With `--wait-for-co-owners`, the copy check of a restarted node has no time limit for the nodes that share a shard
  * with it. The one that is silent may be the only one that knows of a rollback
- * (docs/decisions/0016-restored-rows-and-copies.md).
+ * (docs/internals/data-model.md#copies-and-rollbacks).
  */
 import type { NodeId } from "../../core/base/ids.ts";
 import { CO_OWNER_WAIT_LOG_MS } from "../../core/base/limits.ts";

@@ -6,7 +6,7 @@
  * after a restore: this node must not report its keys as absent. Nor does it take writes for them. They would split the
  * shard's history between two directories, and an operator could no longer return to the later one without loss. Only
  * the operator knows whether that one still exists, so gaps remain until they are accepted
- * (docs/decisions/0016-restored-rows-and-copies.md).
+ * (docs/internals/data-model.md#an-outdated-database-has-gaps).
  */
 import { decode, encode } from "@msgpack/msgpack";
 import type { OtherProcess } from "../../cluster/members/identity.ts";

@@ -1,7 +1,8 @@
 /**
  * The shards that a whole-cluster restore may have left without their data. Backups from both sides of a shard's move
- * can all lack it, and its owners must not report its keys as absent then (docs/decisions/0049-restore-gaps.md).
- * recovery/gap-check.ts compares the backups and updates this state.
+ * can all lack it, and its owners must not report its keys as absent then
+ * (docs/internals/node-backups.md#a-restored-cluster-compares-its-backups). recovery/gap-check.ts compares the backups
+ * and updates this state.
  */
 import { decode, encode } from "@msgpack/msgpack";
 import type { WireValue } from "../../cluster/peers/wire/peer-channel.ts";

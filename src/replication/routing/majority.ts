@@ -1,4 +1,7 @@
-/** Whether this node reaches enough peers, as /readyz tells a client whose request is slow (decision 109). */
+/**
+ * Whether this node reaches enough peers, as /readyz tells a client whose request is slow
+ * (docs/internals/client.md#a-slow-node-has-not-failed).
+ */
 import type { NodeId } from "../../core/base/ids.ts";
 import { majorityOf } from "../../core/layout/consistency.ts";
 import type { Needs } from "../replica/context.ts";

@@ -1,6 +1,6 @@
 /**
  * Fetches the rows of many shards, in passes over their sources' tables in key order. A pass proves nothing: the caller
- * compares in ring order afterwards (docs/decisions/0103-rows-travel-in-key-order.md).
+ * compares in ring order afterwards (docs/internals/rebalance.md#rows-travel-in-key-order).
  *
  * Ascending keys always land ahead of the cursor, so a pass that carried them might never end. The source therefore
  * leaves out what it has written since the pass began: this node got those writes too, or the comparison finds them.

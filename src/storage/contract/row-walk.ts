@@ -1,4 +1,7 @@
-/** The walk over all rows in key order, which is their order on disk (docs/decisions/0101-one-walk.md). */
+/**
+ * The walk over all rows in key order, which is their order on disk
+ * (docs/internals/scheduler.md#one-walk-over-the-rows).
+ */
 import { compareBytes, keyAfter } from "../../core/base/bytes.ts";
 import { decodeHead } from "../../core/records/record-codec.ts";
 import type { CausalRecord } from "../../core/records/version.ts";

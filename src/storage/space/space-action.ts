@@ -1,5 +1,5 @@
 /**
- * Decides how the database returns its free pages to the file system (docs/decisions/0028-free-pages-are-returned.md).
+ * Decides how the database returns its free pages to the file system (docs/internals/storage-format.md#free-pages).
  *
  * There are two ways. To *shrink* is to move the file's last pages into free ones and cut off its end. That needs no
  * free space, but it needs SQLite's pointer map, and SQLite searches the free list for each page. To *copy* is to write

@@ -1,5 +1,5 @@
 /**
- * The steps of a checkpoint whose fsyncs do not block (docs/decisions/0106-checkpoints-on-a-second-connection.md).
+ * The steps of a checkpoint whose fsyncs do not block (docs/internals/commits.md#checkpoints-have-a-second-connection).
  * Nothing is committed from `begin` to the end of the last step, but a transaction may collect writes.
  *
  * 1. A second connection copies the log into the database, and syncs that.

@@ -187,7 +187,7 @@ export class DotBook {
 
   /**
    * No start may reuse the epoch of another start. A restart may be the only sign that a machine was rolled back
-   * (decision 16).
+   * (docs/internals/data-model.md#copies-and-rollbacks).
    */
   #judgeStart({ start, node, dotText, op }: Mint, column: string): void {
     const first = this.#startOf.get(column) ?? start;

@@ -1,6 +1,7 @@
 /**
  * Checks that every node has stored its peers' start counts. Without them a rolled-back database could never be
- * detected (docs/decisions/0016-restored-rows-and-copies.md), and the simulator would excuse every missed rollback.
+ * detected (docs/internals/data-model.md#rollbacks-that-are-not-detected), and the simulator would excuse every missed
+ * rollback.
  */
 import type { World } from "../world.ts";
 

@@ -1,4 +1,4 @@
-/** Schedules about late copies, waiting TTLs and the agreed time (docs/decisions/0070-agreed-time.md). */
+/** Schedules about late copies, waiting TTLs and the agreed time (docs/internals/time.md). */
 import type { KeyRequest } from "../../support/linearizability.ts";
 import type { SimOptions } from "../options.ts";
 import { STRICT_READ } from "../terms.ts";

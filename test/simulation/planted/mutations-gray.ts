@@ -1,4 +1,4 @@
-/** Bugs in the handling of silent peers (docs/decisions/0088-route-by-unanswered-requests.md). */
+/** Bugs in the handling of silent peers (docs/internals/protocol/fallbacks.md#routing-by-unanswered-requests). */
 import type { Mutation } from "./mutation.ts";
 
 export const GRAY_MUTATIONS: readonly Mutation[] = [

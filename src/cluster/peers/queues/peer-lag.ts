@@ -2,8 +2,8 @@ import type { NodeId } from "../../../core/base/ids.ts";
 
 /**
  * What unanswered requests say about a peer, within a round trip of a failure and long before gossip does
- * (docs/decisions/0088-route-by-unanswered-requests.md). Use it only to choose among owners. It must never bring in a
- * fallback, whose hints would add load exactly when all nodes are slow.
+ * (docs/internals/protocol/fallbacks.md#routing-by-unanswered-requests). Use it only to choose among owners. It must
+ * never bring in a fallback, whose hints would add load exactly when all nodes are slow.
  */
 export interface PeerLag {
   /** How long the peer has owed a response, without this node's own pauses. 0 if it owes none. */
