@@ -2,6 +2,7 @@
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { readCommandLine } from "../../../support/command-line.ts";
+import { PREVIOUS_RELEASE } from "../../../support/harness/versions.ts";
 import { runTrialCommand, TRIAL_OPTIONS } from "../trial-command.ts";
 import { runTrial } from "./trial.ts";
 
@@ -12,6 +13,12 @@ const values = await readCommandLine({
   description: "Transfers and unique indexes on six real nodes under faults (root, Linux)",
   options: {
     ...TRIAL_OPTIONS,
+    released: {
+      type: "choice",
+      of: ["none", PREVIOUS_RELEASE],
+      default: "none",
+      description: "One node of each region runs this release. No deaths are aimed then",
+    },
     commits: {
       type: "count",
       default: 300,
@@ -26,7 +33,15 @@ process.env["NODE_COMPILE_CACHE"] ??= fileURLToPath(
   new URL("../../../../.cache/compile", import.meta.url),
 );
 const preload = fileURLToPath(new URL("trap-preload.ts", import.meta.url));
+const aimsDeaths = values.released === "none";
 await runTrialCommand(
-  { ...values, name: "transactions", usual: USUAL, goal: values.commits, unit: "commits", preload },
-  runTrial,
+  {
+    ...values,
+    name: "transactions",
+    usual: USUAL,
+    goal: values.commits,
+    unit: "commits",
+    ...(aimsDeaths && { preload }),
+  },
+  (stage, cluster) => runTrial(stage, cluster, aimsDeaths),
 );

@@ -17,24 +17,27 @@ import { Verdicts } from "./verdicts.ts";
 const WORKERS = 12;
 const PAUSE_MS = 40;
 
+/** `aimsDeaths` needs today's sources on every node, because it stops them inside a transaction's steps. */
 export async function runTrial(
   { urls, random, torment }: Stage,
   cluster: ChaosCluster,
+  aimsDeaths: boolean,
 ): Promise<TrialResult> {
   const scene = new Scene(urls, random);
   await scene.createNamespaces({ [ATOMIC]: { kind: "atomic", transactions: true } });
   const journal = new Journal(scene);
   const deaths = new Deaths(scene, cluster, journal);
   const readers: Reader[] = [];
+  const watch = (): Promise<void> => {
+    readers.push(
+      new Reader(scene, ATOMIC, "mirror", 2),
+      new Reader(scene, ATOMIC, "mirror", 4),
+      new Reader(scene, ATOMIC, "roaming", 0),
+    );
+    return synced(readers);
+  };
   try {
-    await deaths.run(() => {
-      readers.push(
-        new Reader(scene, ATOMIC, "mirror", 2),
-        new Reader(scene, ATOMIC, "mirror", 4),
-        new Reader(scene, ATOMIC, "roaming", 0),
-      );
-      return synced(readers);
-    });
+    await (aimsDeaths ? deaths.run(watch) : watch());
     const loadLines = await runLoad(scene, journal, torment);
     await reportUnswept(scene, cluster);
     await synced(readers);
@@ -53,7 +56,7 @@ export async function runTrial(
     }
     const events = readers.flatMap(({ seen }) => seen).filter((each) => "key" in each).length;
     const lines = [
-      deaths.check(verdicts.applied),
+      ...(aimsDeaths ? [deaths.check(verdicts.applied)] : []),
       ...loadLines,
       `${journal.reads.length} reads; ${readers.length} watches saw ${events} events`,
       scene.errorLine,
