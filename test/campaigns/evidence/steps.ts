@@ -288,15 +288,21 @@ function chaosSteps(size: Size, folder: string): Step[] {
     {
       name: "chaos-transactions",
       what: "transfers and unique indexes under faults, and the coordinator's death at each step, on Node and Bun",
-      minutes: 8.6,
-      needs: CHAOS_NEEDS,
+      minutes: 11,
+      needs: [...CHAOS_NEEDS, "history"],
       sharesMachine: true,
-      runs: size(["node", "bun"], ["node"]).map((runtime) =>
-        campaign(
-          runtime,
-          `chaos-transactions --runtime ${runtime} --commits ${size(300, 30)} ${few}`,
+      runs: [
+        ...size(["node", "bun"], ["node"]).map((runtime) =>
+          campaign(
+            runtime,
+            `chaos-transactions --runtime ${runtime} --commits ${size(300, 30)} ${few}`,
+          ),
         ),
-      ),
+        campaign(
+          "mixed",
+          `chaos-transactions --released ${PREVIOUS_RELEASE} --commits ${size(300, 30)} ${few}`,
+        ),
+      ],
       figures: [
         { unit: "coordinator deaths", pattern: /^deaths: (\d+) /gm },
         { unit: "commits under faults", pattern: /^(?:transfers|indexes): (\d+) committed,/gm },
