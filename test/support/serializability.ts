@@ -58,14 +58,32 @@ interface Planned extends MultiKeyOperation {
   readonly steps: readonly Step[];
 }
 
-/** REQUIRES: the keys were absent at first, and the history has all their writes. */
+/**
+ * REQUIRES: the keys were absent at first, and the history has all their writes.
+ * @param ordersAllWrites tries only the orders in which the writes of different keys follow their revisions too. These
+ * are times, so that usually holds, and it makes the search much shorter. Only a positive verdict then counts.
+ */
 export function checkSerializable(
   history: readonly MultiKeyOperation[],
   stepsMax?: number,
+  ordersAllWrites = false,
 ): Verdict {
   const keys = [...new Set(history.flatMap(({ parts }) => parts.map(({ key }) => key)))];
   const planned = history.map((operation) => ({ ...operation, steps: stepsOf(operation, keys) }));
-  return findOrder(modelOf(keys), planned, stepsMax);
+  const model = modelOf(keys);
+  // A further key, which every write changes.
+  const revisionsOf = (operation: Planned) => [
+    ...model.revisionsOf(operation),
+    ...writtenRevisions(operation).map((revision) => [keys.length, revision] as const),
+  ];
+  return findOrder(ordersAllWrites ? { ...model, revisionsOf } : model, planned, stepsMax);
+}
+
+/** A touch may show the revision of an earlier write. */
+function writtenRevisions({ steps }: Planned): number[] {
+  return steps.flatMap(({ request: { op }, result: { status, revision } }) =>
+    status !== "ok" || revision === undefined || op === "get" || op === "touch" ? [] : [revision],
+  );
 }
 
 function stepsOf({ parts, outcome }: MultiKeyOperation, keys: readonly string[]): Step[] {

@@ -22,7 +22,11 @@ import type { ExcuseName } from "../excuses.ts";
 import type { KeyState } from "../key-state.ts";
 import type { AtomicOp } from "../kinds/kind-history.ts";
 import { applicationOf } from "../transactions/applications.ts";
-import { outcomeOf, type TransactionPart } from "../transactions/transaction-history.ts";
+import {
+  outcomeOf,
+  type TransactionPart,
+  withUntouchedRevisions,
+} from "../transactions/transaction-history.ts";
 import type { World } from "../world.ts";
 import {
   type Entry,
@@ -147,19 +151,24 @@ function faultsOf(world: World, entries: readonly Relaxed[]): Fault[] {
 }
 
 /**
- * Among many unanswered writes a search may not end, so the first two take their outcomes from the receipts on the
- * disks. That only narrows the choice: whatever order they find explains the clients' history too.
+ * Among many unanswered writes a search may not end, so the first three take their outcomes from the receipts on the
+ * disks, and give reads all the revisions that they can. That only narrows the choice: whatever order they find
+ * explains the clients' history too.
  */
 function search(
   world: World,
   entries: readonly Relaxed[],
   shown: ReadonlyMap<number, number>,
 ): Verdict {
-  const { receipts } = world.kinds.transactions;
+  const { atomic, transactions } = world.kinds;
+  const reads = new Map(transactions.ops.map((op) => [op.id, withUntouchedRevisions(op, atomic)]));
   const known = entries.map((entry) => {
     const { op, lostMs } = entry;
     const told = operationOf(entry, shown.get(op.id) ?? Infinity);
-    const chosen = op.result !== null && op.ended < lostMs ? undefined : receipts.of(op);
+    const read = told.outcome?.status === "results" ? reads.get(op.id) : undefined;
+    if (read !== undefined) return { told, guided: { ...told, outcome: read }, isUnlikely: false };
+    const chosen =
+      op.result !== null && op.ended < lostMs ? undefined : transactions.receipts.of(op);
     if (chosen === undefined || chosen.atMs >= lostMs) {
       return { told, guided: told, isUnlikely: told.outcome === null && op.retry !== undefined };
     }
@@ -167,11 +176,14 @@ function search(
     return { told, guided: { ...told, outcome }, isUnlikely: false };
   });
   const copies = entries.flatMap((entry) => entry.againMs.map((began) => unanswered(entry, began)));
-  for (const some of [known.filter(({ isUnlikely }) => !isUnlikely), known]) {
-    const verdict = checkSerializable(
-      [...some.map(({ guided }) => guided), ...copies],
-      GUIDED_STEPS_MAX,
-    );
+  const likely = known.filter(({ isUnlikely }) => !isUnlikely);
+  for (const [some, ordersAllWrites] of [
+    [likely, false],
+    [known, true],
+    [known, false],
+  ] as const) {
+    const history = [...some.map(({ guided }) => guided), ...copies];
+    const verdict = checkSerializable(history, GUIDED_STEPS_MAX, ordersAllWrites);
     if (verdict.status === "linearizable") return verdict;
   }
   return checkSerializable([...known.map(({ told }) => told), ...copies]);

@@ -17,6 +17,8 @@ export interface TransactionResult extends KeyResult {
   readonly index?: number;
   /** Of a read of several keys. */
   readonly reads?: readonly KeyResult[];
+  /** Of a read that ignores touches: `reads` as they arrived. */
+  readonly readsWithRevisions?: readonly KeyResult[];
 }
 
 /** A transaction, or a read of several keys. Its `request` is that of the primary, which keeps its receipt. */
@@ -67,4 +69,21 @@ export function outcomeOf({ result }: TransactionOp): Outcome | null {
   if (reads !== undefined) return { status: "results", results: reads };
   if (index !== undefined) return { status: "refused", index, result: rest };
   return { ...rest, status: "committed" };
+}
+
+/**
+ * The outcome of a read that ignores touches, with the revision of each key that nobody may have touched meanwhile.
+ * Revisions keep the search for an order from passing a read by. Undefined for any other operation.
+ */
+export function withUntouchedRevisions(
+  { parts, began, ended, result }: TransactionOp,
+  singles: ReadonlyMap<KeyState, readonly AtomicOp[]>,
+): Outcome | undefined {
+  const isTouch = (op: AtomicOp): boolean =>
+    op.request.op === "touch" && op.began <= ended && (op.result === null || op.ended >= began);
+  const results = result?.readsWithRevisions?.map((read, at) => {
+    const mayBeTouched = singles.get((parts[at] as TransactionPart).key)?.some(isTouch) === true;
+    return mayBeTouched ? (result.reads?.[at] as KeyResult) : read;
+  });
+  return results && { status: "results", results };
 }

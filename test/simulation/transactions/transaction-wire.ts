@@ -27,7 +27,8 @@ export function wireOf({ id, primary, parts, ignoresTouches }: TransactionOp): W
 function valuesOf(reply: Reply): TransactionResult | null {
   const result = resultOf(reply);
   if (result?.reads === undefined) return result;
-  return { ...result, reads: result.reads.map(({ revision: _, ...read }) => read) };
+  const reads = result.reads.map(({ revision: _, ...read }) => read);
+  return { ...result, reads, readsWithRevisions: result.reads };
 }
 
 export function readOf({ value, etag = "" }: ReadItem): KeyResult {
