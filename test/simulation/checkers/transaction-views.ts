@@ -123,9 +123,11 @@ function writesMissing(world: World, view: View, onceUntilMs: (op: number) => nu
       const isOlder = (op: AtomicOp): boolean =>
         (op.result?.revision ?? Infinity) < revision && ended < onceUntilMs(op.id);
       const value = view.values.find((one) => one.key === key);
+      const keepsExpiry =
+        request.op === "add" || (request.op === "put" && request.keepsTtl === true);
       const isKept =
         value === undefined
-          ? mayBeGone(writes, isOlder, request.op === "add")
+          ? mayBeGone(writes, isOlder, keepsExpiry)
           : !isStale(value, revision, request.op === "add" ? [] : writes.filter(isOlder));
       return isKept
         ? []
@@ -143,14 +145,14 @@ function isStale(
   return (revision ?? owed) < owed || replaced.some(({ id }) => id === writer);
 }
 
-/** An add also keeps the expiry of an older write. */
+/** An add, or a put with `keepTtl`, keeps the expiry of an older write. */
 function mayBeGone(
   writes: readonly AtomicOp[],
   isOlder: (op: AtomicOp) => boolean,
-  isAdd: boolean,
+  keepsExpiry: boolean,
 ): boolean {
   return writes.some((op) => {
-    if (op.ttlMs > 0) return isAdd || !isOlder(op);
+    if (op.ttlMs > 0) return keepsExpiry || !isOlder(op);
     return (op.request.op === "delete" || op.request.op === "take") && !isOlder(op);
   });
 }
