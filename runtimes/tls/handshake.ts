@@ -3,7 +3,9 @@ import { Duplex } from "node:stream";
 import {
   type ConnectionOptions,
   connect,
+  createSecureContext,
   createServer,
+  type SecureContext,
   type Server,
   type TLSSocket,
   type TlsOptions,
@@ -34,8 +36,14 @@ const VERIFY_ERRORS: Readonly<Record<string, string>> = {
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: UNKNOWN_AUTHORITY,
 };
 
+/** Parsing the key and the certificates for each connection would add a fifth to its cost. */
+const clientContexts = new WeakMap<Pems, SecureContext>();
+
 export function tlsClient(pems: Pems, to: ConnectionOptions): TLSSocket {
-  return connect({ ...to, ...pems, ...STRICT, checkServerIdentity: () => undefined });
+  const secureContext = clientContexts.getOrInsertComputed(pems, () =>
+    createSecureContext({ ...pems, ...STRICT }),
+  );
+  return connect({ ...to, secureContext, ...STRICT, checkServerIdentity: () => undefined });
 }
 
 /** This server never listens: sockets are handed to it as `connection` events. */

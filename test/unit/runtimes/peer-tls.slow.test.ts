@@ -99,7 +99,7 @@ const logged = (event: string): string =>
   said.filter((line) => line.startsWith(`${event} `)).join("\n");
 
 /** An echo listener, and a record of the bytes on the wire in front of it. */
-async function listening(tls: PeerTls | null) {
+async function listening(tls: PeerTls | null, hold = () => Promise.resolve()) {
   const limits = { bodyBytesMax: 1e6, arrivingBytesMax: 1e7, connectionsMax: 100 };
   const listener = await listenPeer({
     host: "127.0.0.1",
@@ -107,11 +107,13 @@ async function listening(tls: PeerTls | null) {
     tls,
     ...limits,
     admit: () => null,
-    handler: ({ body }) => Promise.resolve({ status: 200, auth: "", body }),
+    handler: ({ body }) => hold().then(() => ({ status: 200, auth: "", body })),
   });
   undo.push(() => listener.close(0));
   const passed: Buffer[] = [];
+  let connections = 0;
   const wire: Server = createServer((socket) => {
+    connections++;
     const on = connect(Number(new URL(listener.url).port), "127.0.0.1");
     socket.on("data", (bytes: Buffer) => void passed.push(bytes));
     socket.on("error", () => on.destroy());
@@ -123,6 +125,7 @@ async function listening(tls: PeerTls | null) {
   const { port } = wire.address() as { port: number };
   return {
     url: `http://127.0.0.1:${port}`,
+    connections: () => connections,
     passed: () => Buffer.concat(passed).toString("latin1"),
   };
 }
@@ -271,6 +274,27 @@ describe.skipIf(RUNTIME === "deno")("TLS between nodes", () => {
     await tls.reload();
     expect(await call("x")).toBe("200 x");
     expect(tls.trouble([url])).toBeNull();
+  });
+
+  test("shares connections in a burst of requests, instead of making a handshake for each", async () => {
+    const peer = await listening(await auto([OLD]));
+    const call = calling(peer.url, await auto([OLD]));
+    const texts = Array.from({ length: 90 }, (_, index) => `request ${index}`);
+    expect(await Promise.all(texts.map(call))).toEqual(texts.map((text) => `200 ${text}`));
+    expect(peer.connections()).toBeLessThan(texts.length / 2);
+  });
+
+  test("gives each request of a burst a connection if the peer holds them all", async () => {
+    const count = 20;
+    const allHeld = Promise.withResolvers<void>();
+    let held = 0;
+    const peer = await listening(await auto([OLD]), () => {
+      if (++held === count) allHeld.resolve();
+      return allHeld.promise;
+    });
+    const call = calling(peer.url, await auto([OLD]));
+    const results = await Promise.all(Array.from({ length: count }, () => call("x")));
+    expect(results).toEqual(Array(count).fill("200 x"));
   });
 
   test("does not blame TLS for a peer that is down", async () => {
