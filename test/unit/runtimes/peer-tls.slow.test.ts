@@ -112,8 +112,10 @@ async function listening(tls: PeerTls | null, hold = () => Promise.resolve()) {
   undo.push(() => listener.close(0));
   const passed: Buffer[] = [];
   let connections = 0;
-  const wire: Server = createServer((socket) => {
+  let resumed = Promise.resolve();
+  const wire: Server = createServer(async (socket) => {
     connections++;
+    await resumed;
     const on = connect(Number(new URL(listener.url).port), "127.0.0.1");
     socket.on("data", (bytes: Buffer) => void passed.push(bytes));
     socket.on("error", () => on.destroy());
@@ -126,6 +128,12 @@ async function listening(tls: PeerTls | null, hold = () => Promise.resolve()) {
   return {
     url: `http://127.0.0.1:${port}`,
     connections: () => connections,
+    /** New connections get nowhere until the result is called. */
+    pause: (): (() => void) => {
+      const { promise, resolve } = Promise.withResolvers<void>();
+      resumed = promise;
+      return resolve;
+    },
     passed: () => Buffer.concat(passed).toString("latin1"),
   };
 }
@@ -133,13 +141,14 @@ async function listening(tls: PeerTls | null, hold = () => Promise.resolve()) {
 function calling(url: string, tls: PeerTls | null) {
   const transport = createNetTransport({ responseBytesMax: 1e6, tls });
   undo.push(() => transport.close());
-  return async (text: string): Promise<string> => {
+  const within = async (timeoutMs: number, text: string): Promise<string> => {
     const request = { url, path: "/peer/messages", auth: "a", body: Buffer.from(text) };
-    const response = await transport.call({ ...request, timeoutMs: 5_000 }).catch(String);
+    const response = await transport.call({ ...request, timeoutMs }).catch(String);
     return typeof response === "string"
       ? response
       : `${response.status} ${Buffer.from(response.body)}`;
   };
+  return Object.assign((text: string) => within(5_000, text), { within });
 }
 
 // Deno refuses TLS between nodes, as the last test checks.
@@ -295,6 +304,38 @@ describe.skipIf(RUNTIME === "deno")("TLS between nodes", () => {
     const call = calling(peer.url, await auto([OLD]));
     const results = await Promise.all(Array.from({ length: count }, () => call("x")));
     expect(results).toEqual(Array(count).fill("200 x"));
+  });
+
+  test("keeps a connection whose request has timed out, and discards the late response", async () => {
+    const late = Promise.withResolvers<void>();
+    let hold = Promise.resolve();
+    const peer = await listening(await auto([OLD]), () => hold);
+    const call = calling(peer.url, await auto([OLD]));
+    expect(await call("first")).toBe("200 first");
+    hold = late.promise;
+    expect(await call.within(20, "late")).toContain("no response within 20 ms");
+    // The late response travels ahead of this one, which needs a second connection.
+    const second = call("second");
+    late.resolve();
+    expect(await second).toBe("200 second");
+    expect(await Promise.all([call("a"), call("b")])).toEqual(["200 a", "200 b"]);
+    expect(peer.connections()).toBe(2);
+  });
+
+  test("finishes a handshake whose request has timed out, and never sends that request", async () => {
+    let requests = 0;
+    const peer = await listening(await auto([OLD]), async () => void requests++);
+    const transport = createNetTransport({ responseBytesMax: 1e6, tls: await auto([OLD]) });
+    undo.push(() => transport.close());
+    const request = { url: peer.url, path: "/peer/messages", auth: "a", body: Buffer.from("x") };
+    const call = (timeoutMs: number) => transport.call({ ...request, timeoutMs });
+    const resume = peer.pause();
+    const failures = await Promise.all([1, 2, 3, 4].map(() => call(20).catch((error) => error)));
+    expect(failures).toMatchObject(Array(4).fill({ sent: false }));
+    const waiting = call(5_000);
+    resume();
+    expect((await waiting).status).toBe(200);
+    expect([requests, peer.connections()]).toEqual([1, 4]);
   });
 
   test("does not blame TLS for a peer that is down", async () => {
