@@ -77,11 +77,11 @@ export class HandshakeFailures {
       const cause = isDerived
         ? "lacks this node's first cluster secret"
         : "refuses this node's certificate";
-      reason = `the peer closed the connection right after the TLS handshake, as it does if it ${cause}. See peer-tls-refused in its log`;
+      reason = `the peer closed the connection right after the TLS handshake. Unless it has just stopped, it ${cause}: see peer-tls-refused in its log`;
       mayBeOurs = true;
     } else {
       reason =
-        "the peer closed the connection during the TLS handshake. If it runs without TLS, this node needs --peer-allow-plain";
+        "the peer closed the connection during the TLS handshake. It may have just stopped. If it runs without TLS, this node needs --peer-allow-plain";
       // A port forwarder does the same while the peer behind it is down.
       mayBeOurs = !this.#hasSucceeded;
     }
