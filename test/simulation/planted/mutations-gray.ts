@@ -113,7 +113,7 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
     checker: "latency",
     schedule: "dead-pool",
     file: "src/cluster/peers/caller/resender.ts",
-    find: "isTrial ? { deadForMs: resentMs - sentMs } : {}",
+    find: "isTrial ? { deadForMs: resentMs - sentMs, hasOvertaken } : {}",
     replace: "{}",
   },
   {

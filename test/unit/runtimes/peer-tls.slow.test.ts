@@ -21,6 +21,7 @@ import { deriveCredentials } from "../../../runtimes/tls/derived-credentials.ts"
 import { PeerTls } from "../../../runtimes/tls/peer-tls.ts";
 import type { PeerTlsConfig } from "../../../src/config/config-peer-tls.ts";
 import type { Logger } from "../../../src/env/logger.ts";
+import type { ConnectionUse } from "../../../src/env/transport.ts";
 import { makeAsDocumented, makeAuthority, makeCertificate } from "../../support/certificates.ts";
 import { freePorts } from "../../support/harness/ports.ts";
 import { PEM_LAYOUTS } from "../../support/pem-layouts.ts";
@@ -336,6 +337,25 @@ describe.skipIf(RUNTIME === "deno")("TLS between nodes", () => {
     resume();
     expect((await waiting).status).toBe(200);
     expect([requests, peer.connections()]).toEqual([1, 4]);
+  });
+
+  test("gives up its connections for an overdue request only if the second copy overtakes the first", async () => {
+    const peer = await listening(await auto([OLD]));
+    const transport = createNetTransport({ responseBytesMax: 1e6, tls: await auto([OLD]) });
+    undo.push(() => transport.close());
+    const request = { url: peer.url, path: "/peer/messages", auth: "a", body: Buffer.from("x") };
+    const connectionsAfter = async (count: number, use: ConnectionUse = {}): Promise<number> => {
+      const call = () => transport.call({ ...request, timeoutMs: 5_000, use });
+      await Promise.all(Array.from({ length: count }, call));
+      return peer.connections();
+    };
+    expect(await connectionsAfter(2)).toBe(2);
+    // Both have worked since the first copy was sent, so one of them carries the second.
+    expect(await connectionsAfter(1, { deadForMs: 600_000, hasOvertaken: () => false })).toBe(2);
+    expect(await connectionsAfter(1, { deadForMs: 0, hasOvertaken: () => false })).toBe(3);
+    expect(await connectionsAfter(3)).toBe(3);
+    expect(await connectionsAfter(1, { deadForMs: 0, hasOvertaken: () => true })).toBe(4);
+    expect(await connectionsAfter(3)).toBe(6);
   });
 
   test("does not blame TLS for a peer that is down", async () => {

@@ -95,7 +95,8 @@ export class Resender {
     const resend = (isTrial: boolean): void => {
       const resentMs = this.#clock.monotonicMs();
       copies++;
-      send(isTrial ? { deadForMs: resentMs - sentMs } : {}).then((response) => {
+      const hasOvertaken = ({ body }: PeerResponse): boolean => !isHeard && !refusesForLoad(body);
+      send(isTrial ? { deadForMs: resentMs - sentMs, hasOvertaken } : {}).then((response) => {
         if (isTrial && failures === 0 && refusesForLoad(response.body)) {
           // An overloaded peer refuses at once, and may still be working on the first copy.
           refusedTrial = response;

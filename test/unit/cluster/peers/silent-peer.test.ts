@@ -135,6 +135,29 @@ describe("an overdue request", () => {
     expect(client.stats.resent).toBe(1);
   });
 
+  test("tells the transport that its second copy has overtaken the first, unless the peer is only busy", async () => {
+    const verdicts = async (fault: "lost" | "slow" | "overloaded"): Promise<boolean[]> => {
+      const { wire, bob, pass, send, swallow } = await world();
+      const told: boolean[] = [];
+      if (fault === "lost") swallow(1);
+      else bob.writeMs = 800;
+      const carry = wire.wire;
+      wire.wire = async (request, deliver) => {
+        const response = await carry(request, deliver);
+        if (request.use?.hasOvertaken) told.push(request.use.hasOvertaken(response));
+        return response;
+      };
+      void send();
+      await pass(10);
+      bob.isOverloaded = fault === "overloaded";
+      await pass(2_000);
+      return told;
+    };
+    expect(await verdicts("lost")).toEqual([true]);
+    expect(await verdicts("slow")).toEqual([false]);
+    expect(await verdicts("overloaded")).toEqual([false]);
+  });
+
   test("gets the refusal of its second copy when the first has failed", async () => {
     const { wire, bob, own, pass, send } = await world();
     const healthy = wire.wire;
