@@ -27,6 +27,8 @@ import { plain, UpgradedSocket } from "./upgraded-socket.ts";
 
 /** From when the address is known. */
 const CONNECT_TIMEOUT_MS = 3_000;
+/** From when the peer's machine has accepted the connection. A busy peer would only get the same work again. */
+const HANDSHAKE_TIMEOUT_MS = 10_000;
 /** How long a TLS connection waits for the response to a request that has timed out, so that it can be used again. */
 const LATE_RESPONSE_MS = 10_000;
 /** Up to this size, head and body are copied into one write. Above it, the copy costs more than a second write. */
@@ -44,6 +46,8 @@ export interface PendingRequest {
   connection: OutgoingConnection | null;
   /** The peer has refused it in plaintext, so it is not sent that way again. */
   needsTls: boolean;
+  /** No other connection than its own may carry it. */
+  readonly needsNewConnection: boolean;
 }
 
 /** The pool of a connection. */
@@ -54,9 +58,14 @@ export interface ConnectionOwner {
   readonly tls: PeerTls | null;
   /** The peer has refused a handshake. While plaintext is allowed, further connections do not try one. */
   lacksTls: boolean;
+  /** A new connection begins with a handshake. */
+  readonly usesTls: boolean;
   /** REQUIRES: the request is not assigned to a connection. */
   send(pending: PendingRequest): void;
-  established(connection: OutgoingConnection): void;
+  /** `handshakeMs` is null for a plain connection. */
+  established(connection: OutgoingConnection, handshakeMs: number | null): void;
+  /** The peer or the network has ended a connection before it was established. */
+  refused(message: string, failure: TransportFailure): void;
   /** The connection is free for another request. */
   release(connection: OutgoingConnection): void;
   /** The connection is closed. */
@@ -81,6 +90,7 @@ function messageOf(error: Error): string {
 export class OutgoingConnection {
   lastUsedMs = 0;
   readonly #pool: ConnectionOwner;
+  readonly #beganMs = monotonicMs();
   #socket: Socket;
   #connectTimer: ReturnType<typeof setTimeout> | undefined;
   /** Set while the connection waits for the addresses of its host. */
@@ -103,7 +113,7 @@ export class OutgoingConnection {
 
   constructor(pool: ConnectionOwner) {
     this.#pool = pool;
-    const tls = pool.lacksTls && pool.tls?.allowsPlain === true ? null : pool.tls;
+    const tls = pool.usesTls ? pool.tls : null;
     this.#tlsReloads = pool.tls?.reloads;
     this.#attempt = tls?.connect(pool.address, this.#lookupOptions());
     this.#socket = this.#attempt?.socket ?? this.#connectPlain();
@@ -131,6 +141,11 @@ export class OutgoingConnection {
     return this.#tlsReloads === this.#pool.tls?.reloads && this.#unusedTls?.allowsPlain !== false;
   }
 
+  /** It has no request. Before it is established, that means that its request has timed out or moved. */
+  get isFree(): boolean {
+    return this.#pending === null;
+  }
+
   /** Called by each new socket, unless the host is an IP address. */
   readonly #lookup: LookupFunction = (host, _options, done) => {
     clearTimeout(this.#connectTimer);
@@ -147,21 +162,22 @@ export class OutgoingConnection {
     });
   };
 
-  #startConnectTimer(): void {
-    this.#connectTimer = setTimeout(
-      () => this.close("connecting took too long"),
-      CONNECT_TIMEOUT_MS,
-    );
+  #startConnectTimer(timeoutMs = CONNECT_TIMEOUT_MS): void {
+    clearTimeout(this.#connectTimer);
+    this.#connectTimer = setTimeout(() => this.close("connecting took too long"), timeoutMs);
   }
 
   #listen(socket: Socket): void {
+    if (this.#attempt !== undefined)
+      socket.once("connect", () => this.#startConnectTimer(HANDSHAKE_TIMEOUT_MS));
     socket.on(this.#attempt === undefined ? "connect" : "secureConnect", () => {
       this.#connected = true;
       this.lastUsedMs = monotonicMs();
       clearTimeout(this.#connectTimer);
       if (this.#pending === null) this.#pool.release(this);
       else if (this.#attempt !== undefined) this.start(this.#pending);
-      this.#pool.established(this);
+      const handshakeMs = this.#attempt === undefined ? null : this.lastUsedMs - this.#beganMs;
+      this.#pool.established(this, handshakeMs);
     });
     socket.on("data", (chunk: Buffer) => this.#onData(chunk));
     socket.on("error", (error) => this.#onLost(socket, messageOf(error), error));
@@ -177,14 +193,19 @@ export class OutgoingConnection {
     const goesPlain = mayGoPlain && this.#attempt?.lacksTls() === true;
     if (fallback === null && !goesPlain) {
       const tlsReason = this.#attempt?.failure() ?? null;
-      this.close(tlsReason ?? reason, cause, tlsReason !== null);
+      const isTls = tlsReason !== null;
+      if (!this.#connected && this.#dnsFailure === null) {
+        const message = `Call to peer failed: ${tlsReason ?? reason}`;
+        this.#pool.refused(message, { sent: false, cause, isTls });
+      }
+      this.close(tlsReason ?? reason, cause, isTls);
       return;
     }
     if (goesPlain) this.#pool.lacksTls = true;
     this.#attempt = fallback ?? undefined;
     this.#socket = fallback?.socket ?? this.#connectPlain();
     socket.destroy();
-    if (isIP(this.#pool.address.host) !== 0) this.#connectTimer?.refresh();
+    if (isIP(this.#pool.address.host) !== 0) this.#startConnectTimer();
     this.#listen(this.#socket);
     if (this.#pending !== null) this.start(this.#pending);
   }
@@ -209,6 +230,15 @@ export class OutgoingConnection {
     this.#socket.write(head, "latin1");
     this.#socket.write(body);
     this.#socket.uncork();
+  }
+
+  /** Hands over a request that waits for this connection's handshake, which goes on. Undefined if there is none. */
+  yieldRequest(): PendingRequest | undefined {
+    const pending = this.#pending;
+    const isInHandshake = this.#attempt !== undefined && !this.#connected;
+    if (!isInHandshake || pending === null || pending.needsNewConnection) return undefined;
+    this.#pending = null;
+    return pending;
   }
 
   /**

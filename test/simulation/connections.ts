@@ -1,5 +1,5 @@
 /**
- * The pooled connections of all processes, kept as runtimes/peer-transport/transport-net.ts keeps them. They matter only
+ * The pooled connections of all processes, kept as runtimes/peer-transport/connection-pool.ts keeps plain ones. They matter only
  * once a NAT has forgotten some. Opening one takes no time.
  */
 import type { ConnectionUse } from "../../src/env/transport.ts";

@@ -139,6 +139,16 @@ async function listening(tls: PeerTls | null, hold = () => Promise.resolve()) {
   };
 }
 
+/** Holds requests until `count` have arrived, so that each needs a connection of its own. */
+function untilArrived(count: number): () => Promise<void> {
+  const all = Promise.withResolvers<void>();
+  let arrived = 0;
+  return () => {
+    if (++arrived === count) all.resolve();
+    return all.promise;
+  };
+}
+
 function calling(url: string, tls: PeerTls | null) {
   const transport = createNetTransport({ responseBytesMax: 1e6, tls });
   undo.push(() => transport.close());
@@ -296,12 +306,7 @@ describe.skipIf(RUNTIME === "deno")("TLS between nodes", () => {
 
   test("gives each request of a burst a connection if the peer holds them all", async () => {
     const count = 20;
-    const allHeld = Promise.withResolvers<void>();
-    let held = 0;
-    const peer = await listening(await auto([OLD]), () => {
-      if (++held === count) allHeld.resolve();
-      return allHeld.promise;
-    });
+    const peer = await listening(await auto([OLD]), untilArrived(count));
     const call = calling(peer.url, await auto([OLD]));
     const results = await Promise.all(Array.from({ length: count }, () => call("x")));
     expect(results).toEqual(Array(count).fill("200 x"));
@@ -340,11 +345,13 @@ describe.skipIf(RUNTIME === "deno")("TLS between nodes", () => {
   });
 
   test("gives up its connections for an overdue request only if the second copy overtakes the first", async () => {
-    const peer = await listening(await auto([OLD]));
+    let hold = () => Promise.resolve();
+    const peer = await listening(await auto([OLD]), () => hold());
     const transport = createNetTransport({ responseBytesMax: 1e6, tls: await auto([OLD]) });
     undo.push(() => transport.close());
     const request = { url: peer.url, path: "/peer/messages", auth: "a", body: Buffer.from("x") };
     const connectionsAfter = async (count: number, use: ConnectionUse = {}): Promise<number> => {
+      hold = untilArrived(count);
       const call = () => transport.call({ ...request, timeoutMs: 5_000, use });
       await Promise.all(Array.from({ length: count }, call));
       return peer.connections();
@@ -356,6 +363,38 @@ describe.skipIf(RUNTIME === "deno")("TLS between nodes", () => {
     expect(await connectionsAfter(3)).toBe(3);
     expect(await connectionsAfter(1, { deadForMs: 0, hasOvertaken: () => true })).toBe(4);
     expect(await connectionsAfter(3)).toBe(6);
+  });
+
+  test("serves a burst on its one connection while handshakes hang, and repeatable requests first", async () => {
+    const peer = await listening(await auto([OLD]));
+    const transport = createNetTransport({ responseBytesMax: 1e6, tls: await auto([OLD]) });
+    undo.push(() => transport.close());
+    const order: string[] = [];
+    const call = async (text: string, use?: ConnectionUse): Promise<void> => {
+      const request = { url: peer.url, path: "/peer/messages", auth: "a", body: Buffer.from(text) };
+      await transport.call({ ...request, timeoutMs: 5_000, use });
+      order.push(text);
+    };
+    await call("0");
+    undo.push(peer.pause());
+    const burst = ["1", "2", "3", "4", "5", "6", "7"].map((text) => call(text));
+    await Promise.all([...burst, call("repeatable", { onHeard: () => undefined })]);
+    expect(order).toEqual(["0", "1", "repeatable", "2", "3", "4", "5", "6", "7"]);
+  });
+
+  test("fails a whole burst as soon as the peer refuses a connection", async () => {
+    let connections = 0;
+    const refuser = createServer((socket) => {
+      connections++;
+      socket.destroy();
+    });
+    await new Promise<void>((done) => refuser.listen(0, "127.0.0.1", done));
+    undo.push(() => refuser.close());
+    const { port } = refuser.address() as { port: number };
+    const call = calling(`http://127.0.0.1:${port}`, await open("node"));
+    const failures = await Promise.all(Array.from({ length: 40 }, () => call("x")));
+    for (const failure of failures) expect(failure).toContain("Call to peer failed");
+    expect(connections).toBe(4);
   });
 
   test("does not blame TLS for a peer that is down", async () => {
