@@ -1,4 +1,4 @@
-/** The connections to one peer: which one carries a request, and when one is opened or closed (see transport-net.ts). */
+/** The connections to one peer: which one carries a request, and when one is opened or closed. */
 import type {
   PeerRequest,
   PeerResponse,
@@ -66,7 +66,8 @@ export class ConnectionPool implements ConnectionOwner {
 
   /**
    * Sends the second copy of an overdue request. Usually the peer is only slow, and replacing its TLS connections would
-   * slow it further. So they are closed only if this copy overtakes the first, and one that has just worked may carry it.
+   * slow it further. So they are closed only if this copy overtakes the first, and one that has just worked may
+   * carry it.
    */
   async #callAgain(
     request: PeerRequest,
@@ -74,7 +75,7 @@ export class ConnectionPool implements ConnectionOwner {
     hasOvertaken: (response: PeerResponse) => boolean,
   ): Promise<UpgradeResponse> {
     const deadBeforeMs = monotonicMs() - deadForMs;
-    // The first half of the wait proves nothing: all connections may have died before the first copy's response was due.
+    // The first half of the wait proves nothing: all connections may have died before the first response was due.
     const liveSinceMs = deadBeforeMs + deadForMs / 2;
     const hasLiveConnection = (this.#idle.at(-1)?.lastUsedMs ?? deadBeforeMs) > liveSinceMs;
     const response = await this.#call(request, null, !hasLiveConnection);
