@@ -188,6 +188,11 @@ export class OutgoingConnection {
   /** The peer or the network has ended the connection. */
   #onLost(socket: Socket, reason: string, cause?: unknown): void {
     if (this.#closed || socket !== this.#socket) return;
+    if (this.isFree) {
+      // A peer that stops closes spare connections too. If it refuses TLS, the next request finds that out.
+      this.close(reason);
+      return;
+    }
     const fallback = this.#attempt?.fallback() ?? null;
     const mayGoPlain = this.#pool.tls?.allowsPlain === true && this.#pending?.needsTls !== true;
     const goesPlain = mayGoPlain && this.#attempt?.lacksTls() === true;

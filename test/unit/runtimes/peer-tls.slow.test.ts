@@ -9,11 +9,9 @@ import {
 } from "bun:test";
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
-import { connect, createServer, type Server } from "node:net";
 import { join } from "node:path";
 import process from "node:process";
 import { setImmediate } from "node:timers/promises";
-import { listenPeer } from "../../../runtimes/peer-transport/listen-peer.ts";
 import { createNetTransport } from "../../../runtimes/peer-transport/transport-net.ts";
 import { systemClock } from "../../../runtimes/system/system-clock.ts";
 import { systemCrypto as crypto } from "../../../runtimes/system/system-crypto.ts";
@@ -21,11 +19,11 @@ import { deriveCredentials } from "../../../runtimes/tls/derived-credentials.ts"
 import { PeerTls } from "../../../runtimes/tls/peer-tls.ts";
 import type { PeerTlsConfig } from "../../../src/config/config-peer-tls.ts";
 import type { Logger } from "../../../src/env/logger.ts";
-import type { ConnectionUse } from "../../../src/env/transport.ts";
 import { makeAsDocumented, makeAuthority, makeCertificate } from "../../support/certificates.ts";
 import { freePorts } from "../../support/harness/ports.ts";
 import { PEM_LAYOUTS } from "../../support/pem-layouts.ts";
 import { RUNTIME, temporaryDirectory } from "../../support/sqlite-drivers.ts";
+import { calling, closeAll, listening, undo } from "./support/tls-wire.ts";
 
 const directory = temporaryDirectory();
 const at = (name: string) => join(directory.path, name);
@@ -33,7 +31,6 @@ const said: string[] = [];
 const say = (event: string, fields?: object) =>
   void said.push(`${event} ${JSON.stringify(fields)}`);
 const logger: Logger = { debug: say, info: say, warn: say, error: say };
-const undo: (() => unknown)[] = [];
 let aheadMs = 0;
 const clock = { ...systemClock, wallMs: () => Date.now() + aheadMs };
 const EXPLICIT_CURVE = ["-pkeyopt", "ec_param_enc:explicit"];
@@ -52,7 +49,7 @@ beforeAll(() => {
   makeCertificate(directory.path, "low", "middle");
 });
 afterEach(async () => {
-  for (const act of undo.splice(0).reverse()) await act();
+  await closeAll();
   said.length = 0;
   aheadMs = 0;
 });
@@ -98,69 +95,6 @@ function install(target: string, source: string): void {
 
 const logged = (event: string): string =>
   said.filter((line) => line.startsWith(`${event} `)).join("\n");
-
-/** An echo listener, and a record of the bytes on the wire in front of it. */
-async function listening(tls: PeerTls | null, hold = () => Promise.resolve()) {
-  const limits = { bodyBytesMax: 1e6, arrivingBytesMax: 1e7, connectionsMax: 100 };
-  const listener = await listenPeer({
-    host: "127.0.0.1",
-    port: 0,
-    tls,
-    ...limits,
-    admit: () => null,
-    handler: ({ body }) => hold().then(() => ({ status: 200, auth: "", body })),
-  });
-  undo.push(() => listener.close(0));
-  const passed: Buffer[] = [];
-  let connections = 0;
-  let resumed = Promise.resolve();
-  const wire: Server = createServer(async (socket) => {
-    connections++;
-    await resumed;
-    const on = connect(Number(new URL(listener.url).port), "127.0.0.1");
-    socket.on("data", (bytes: Buffer) => void passed.push(bytes));
-    socket.on("error", () => on.destroy());
-    on.on("error", () => socket.destroy());
-    socket.pipe(on).pipe(socket);
-  });
-  await new Promise<void>((done) => wire.listen(0, "127.0.0.1", done));
-  undo.push(() => wire.close());
-  const { port } = wire.address() as { port: number };
-  return {
-    url: `http://127.0.0.1:${port}`,
-    connections: () => connections,
-    /** New connections get nowhere until the result is called. */
-    pause: (): (() => void) => {
-      const { promise, resolve } = Promise.withResolvers<void>();
-      resumed = promise;
-      return resolve;
-    },
-    passed: () => Buffer.concat(passed).toString("latin1"),
-  };
-}
-
-/** Holds requests until `count` have arrived, so that each needs a connection of its own. */
-function untilArrived(count: number): () => Promise<void> {
-  const all = Promise.withResolvers<void>();
-  let arrived = 0;
-  return () => {
-    if (++arrived === count) all.resolve();
-    return all.promise;
-  };
-}
-
-function calling(url: string, tls: PeerTls | null) {
-  const transport = createNetTransport({ responseBytesMax: 1e6, tls });
-  undo.push(() => transport.close());
-  const within = async (timeoutMs: number, text: string): Promise<string> => {
-    const request = { url, path: "/peer/messages", auth: "a", body: Buffer.from(text) };
-    const response = await transport.call({ ...request, timeoutMs }).catch(String);
-    return typeof response === "string"
-      ? response
-      : `${response.status} ${Buffer.from(response.body)}`;
-  };
-  return Object.assign((text: string) => within(5_000, text), { within });
-}
 
 // Deno refuses TLS between nodes, as the last test checks.
 describe.skipIf(RUNTIME === "deno")("TLS between nodes", () => {
@@ -296,107 +230,6 @@ describe.skipIf(RUNTIME === "deno")("TLS between nodes", () => {
     expect(tls.trouble([url])).toBeNull();
   });
 
-  test("shares connections in a burst of requests, instead of making a handshake for each", async () => {
-    const peer = await listening(await auto([OLD]));
-    const call = calling(peer.url, await auto([OLD]));
-    const texts = Array.from({ length: 90 }, (_, index) => `request ${index}`);
-    expect(await Promise.all(texts.map(call))).toEqual(texts.map((text) => `200 ${text}`));
-    expect(peer.connections()).toBeLessThan(texts.length / 2);
-  });
-
-  test("gives each request of a burst a connection if the peer holds them all", async () => {
-    const count = 20;
-    const peer = await listening(await auto([OLD]), untilArrived(count));
-    const call = calling(peer.url, await auto([OLD]));
-    const results = await Promise.all(Array.from({ length: count }, () => call("x")));
-    expect(results).toEqual(Array(count).fill("200 x"));
-  });
-
-  test("keeps a connection whose request has timed out, and discards the late response", async () => {
-    const late = Promise.withResolvers<void>();
-    let hold = Promise.resolve();
-    const peer = await listening(await auto([OLD]), () => hold);
-    const call = calling(peer.url, await auto([OLD]));
-    expect(await call("first")).toBe("200 first");
-    hold = late.promise;
-    expect(await call.within(20, "late")).toContain("no response within 20 ms");
-    // The late response travels ahead of this one, which needs a second connection.
-    const second = call("second");
-    late.resolve();
-    expect(await second).toBe("200 second");
-    expect(await Promise.all([call("a"), call("b")])).toEqual(["200 a", "200 b"]);
-    expect(peer.connections()).toBe(2);
-  });
-
-  test("finishes a handshake whose request has timed out, and never sends that request", async () => {
-    let requests = 0;
-    const peer = await listening(await auto([OLD]), async () => void requests++);
-    const transport = createNetTransport({ responseBytesMax: 1e6, tls: await auto([OLD]) });
-    undo.push(() => transport.close());
-    const request = { url: peer.url, path: "/peer/messages", auth: "a", body: Buffer.from("x") };
-    const call = (timeoutMs: number) => transport.call({ ...request, timeoutMs });
-    const resume = peer.pause();
-    const failures = await Promise.all([1, 2, 3, 4].map(() => call(20).catch((error) => error)));
-    expect(failures).toMatchObject(Array(4).fill({ sent: false }));
-    const waiting = call(5_000);
-    resume();
-    expect((await waiting).status).toBe(200);
-    expect([requests, peer.connections()]).toEqual([1, 4]);
-  });
-
-  test("gives up its connections for an overdue request only if the second copy overtakes the first", async () => {
-    let hold = () => Promise.resolve();
-    const peer = await listening(await auto([OLD]), () => hold());
-    const transport = createNetTransport({ responseBytesMax: 1e6, tls: await auto([OLD]) });
-    undo.push(() => transport.close());
-    const request = { url: peer.url, path: "/peer/messages", auth: "a", body: Buffer.from("x") };
-    const connectionsAfter = async (count: number, use: ConnectionUse = {}): Promise<number> => {
-      hold = untilArrived(count);
-      const call = () => transport.call({ ...request, timeoutMs: 5_000, use });
-      await Promise.all(Array.from({ length: count }, call));
-      return peer.connections();
-    };
-    expect(await connectionsAfter(2)).toBe(2);
-    // Both have worked since the first copy was sent, so one of them carries the second.
-    expect(await connectionsAfter(1, { deadForMs: 600_000, hasOvertaken: () => false })).toBe(2);
-    expect(await connectionsAfter(1, { deadForMs: 0, hasOvertaken: () => false })).toBe(3);
-    expect(await connectionsAfter(3)).toBe(3);
-    expect(await connectionsAfter(1, { deadForMs: 0, hasOvertaken: () => true })).toBe(4);
-    expect(await connectionsAfter(3)).toBe(6);
-  });
-
-  test("serves a burst on its one connection while handshakes hang, and repeatable requests first", async () => {
-    const peer = await listening(await auto([OLD]));
-    const transport = createNetTransport({ responseBytesMax: 1e6, tls: await auto([OLD]) });
-    undo.push(() => transport.close());
-    const order: string[] = [];
-    const call = async (text: string, use?: ConnectionUse): Promise<void> => {
-      const request = { url: peer.url, path: "/peer/messages", auth: "a", body: Buffer.from(text) };
-      await transport.call({ ...request, timeoutMs: 5_000, use });
-      order.push(text);
-    };
-    await call("0");
-    undo.push(peer.pause());
-    const burst = ["1", "2", "3", "4", "5", "6", "7"].map((text) => call(text));
-    await Promise.all([...burst, call("repeatable", { onHeard: () => undefined })]);
-    expect(order).toEqual(["0", "1", "repeatable", "2", "3", "4", "5", "6", "7"]);
-  });
-
-  test("fails a whole burst as soon as the peer refuses a connection", async () => {
-    let connections = 0;
-    const refuser = createServer((socket) => {
-      connections++;
-      socket.destroy();
-    });
-    await new Promise<void>((done) => refuser.listen(0, "127.0.0.1", done));
-    undo.push(() => refuser.close());
-    const { port } = refuser.address() as { port: number };
-    const call = calling(`http://127.0.0.1:${port}`, await open("node"));
-    const failures = await Promise.all(Array.from({ length: 40 }, () => call("x")));
-    for (const failure of failures) expect(failure).toContain("Call to peer failed");
-    expect(connections).toBe(4);
-  });
-
   test("does not blame TLS for a peer that is down", async () => {
     const tls = await open("node");
     const url = `http://127.0.0.1:${(await freePorts(1))[0]}`;
@@ -433,7 +266,7 @@ describe.skipIf(RUNTIME === "deno")("TLS between nodes", () => {
     const calls = [calling(b.url, a.tls), calling(a.url, b.tls)];
     const onEach = async (step: (name: string) => void): Promise<void> => {
       for (const { name, tls } of [a, b]) {
-        step(name);
+        await step(name);
         await tls.reload();
         // The second call of each has a new connection.
         for (const call of [...calls, ...calls]) expect(await call("x")).toBe("200 x");
