@@ -46,6 +46,7 @@ export class RegionalClients {
     return {
       fetch: (url, init) => unlessAborted(this.#carry(home, url, init), init.signal ?? undefined),
       nowMs: () => clock.monotonicMs(),
+      wallMs: () => clock.wallMs(),
       sleep: (delayMs) => sleep(clock, delayMs),
       timeout: (delayMs) => {
         const controller = new AbortController();

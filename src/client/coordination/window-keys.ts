@@ -33,8 +33,8 @@ const REMEMBERED_MAX = 50_000;
 /** Bounds the memory, in case a program computes its windows. */
 const DISPLACED_MAX = 1_000;
 
-/** The names of the windows that have needed a side key. It outlives a limiter that is made for one request. */
-const displaced = new Set<string>();
+/** The windows that have needed a side key, by namespace and name. */
+const displaced = sharedMap<true>("displaced windows");
 
 /** By `idOf`, until when a window will use a key. Oldest first. */
 const remembered = sharedMap<number>("windows");
@@ -43,21 +43,25 @@ export class WindowKeys {
   readonly #client: GyreClient;
   readonly #window: Window;
   readonly #name: string;
+  /** The namespace and the name. */
+  readonly #fullName: string;
 
   constructor(client: GyreClient, window: Window) {
     this.#client = client;
     this.#window = window;
     this.#name = `${window.algorithm}-${window.windowMs}`;
+    this.#fullName = `${window.namespace} ${this.#name}`;
   }
 
-  /** Whether a limiter of this process with this window has found another window on a key. */
+  /** Whether a limiter of this process with this window has found another window on a key of this namespace. */
   get wasDisplaced(): boolean {
-    return displaced.has(this.#name) || displaced.size === DISPLACED_MAX;
+    const windows = displaced(this.#client);
+    return windows.has(this.#fullName) || windows.size === DISPLACED_MAX;
   }
 
   /** The same for all limiters that share this count. */
   idOf(key: string): string {
-    return `${this.#window.namespace} ${this.#name} ${this.#client.prefix}${key}`;
+    return `${this.#fullName} ${this.#client.prefix}${key}`;
   }
 
   remember(key: string, untilMs: number): void {
@@ -117,7 +121,7 @@ export class WindowKeys {
     await this.#update(key, changeUnlessDisplaced, call);
     if (!isDisplaced || sideKey === undefined) return key;
     remembered(this.#client).delete(this.idOf(key));
-    if (!this.wasDisplaced) displaced.add(this.#name);
+    if (!this.wasDisplaced) displaced(this.#client).set(this.#fullName, true);
     await this.#update(sideKey, change, call);
     return sideKey;
   }

@@ -188,6 +188,15 @@ claim("new limiters add to another window's count only once, and take that back"
   expect([adds, await client.getText("limit:guessed")]).toEqual([["2", "-2"], "1"]);
 });
 
+claim("windows that share a key do not slow the limiters of an unrelated client", async () => {
+  await exact("fixed", 5, 3603).limit("shared");
+  await exact("fixed", 5, 62).limit("shared");
+  await exact("fixed", 5, 62).limit("alone");
+  const client = cluster.client();
+  await exact("fixed", 5, 62, client).limit("alone");
+  expect(client.sent.map(({ method }) => method).toSorted()).toEqual(["GET", "GET", "POST"]);
+});
+
 claim("a fixed window shares a stored count that has no name", async () => {
   const client = cluster.client();
   const addUnnamed = () => client.add("limit:mixed", 1, { max: 4, ttl: 12 });
