@@ -32,7 +32,7 @@ const name = `gyre-${version}`;
 
 if (given === undefined) rmSync(out, { recursive: true, force: true });
 mkdirSync(out, { recursive: true });
-run("npm", "pack", "--pack-destination", out);
+run("npm", "pack", "--loglevel=error", "--pack-destination", out);
 run(node, "scripts/build/pack-client.mjs", out);
 for (const runtime of ["node", "bun"]) {
   const file = `${name}-${runtime}-${process.platform}-${process.arch}`;

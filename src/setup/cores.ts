@@ -85,7 +85,7 @@ export function localUrl({ listen, peerListen }: ServeConfig): string {
 /** Null unless a single node leaves cores idle. */
 export function idleCoresHint({ available, all, after }: Cores): string | null {
   if (after > 0 || all === 1) return null;
-  return `The node uses one of this machine's ${counted(available, "core")}. To use them all, run this again with --cores all, and give that on every machine.`;
+  return `The node uses one of this machine's ${counted(available, "core")}. To use them all, give --cores all on every machine. That takes a restart and a rebalance: see docs/operations/production.md#use-more-cores.`;
 }
 
 /** How many members the machine runs, and which ports the firewall must let through. */

@@ -148,7 +148,7 @@ export function observingFlags(plan: Plan): string {
 }
 
 export function nextSteps(started: Started, plan: Plan): string {
-  const { config, cores, certificate, secretFile } = plan;
+  const { config, cores, secretFile } = plan;
   const at = urlFlag(plan);
   const secretFlag = `--cluster-secret-file ${shellWord(secretFile)}`;
   const secret = observingFlags(plan);
@@ -173,12 +173,21 @@ export function nextSteps(started: Started, plan: Plan): string {
       return `The node has found the cluster, which admits it within two minutes. To see that:\n  gyre status ${secret}`;
     case "ready":
       return [
-        config.https === null
-          ? "The node is ready. For HTTPS, run this again with --https-cert and --https-key."
-          : `The node is ready, and serves clients at ${certificate?.url ?? config.node.url}.`,
-        "If the cluster has no access token yet, create one, and then see what is left to do:",
-        `  gyre token create operator --allow admin ${secret}`,
+        readyText(plan),
+        ...(cores.before === null
+          ? [
+              "If the cluster has no access token yet, create one, and then see what is left to do:",
+              `  gyre token create operator --allow admin ${secret}`,
+            ]
+          : ["To see what is left to do:"]),
         `  gyre doctor ${secret}`,
       ].join("\n");
   }
+}
+
+function readyText({ config, certificate }: Plan): string {
+  if (config.https === null)
+    return "The node is ready. For HTTPS, run this again with --https-cert and --https-key.";
+  if (certificate?.url === null) return "The node is ready.";
+  return `The node is ready, and serves clients at ${certificate?.url ?? config.node.url}.`;
 }

@@ -70,7 +70,8 @@ export async function setUp(
   await say([summaryOf(plan), ...coresSummary(plan.config, plan.cores)].join("\n"));
   for (const warning of ofUsers.warnings) await say(`Warning: ${warning}`);
   if (changes.length === 0) await say("All files are up to date.");
-  else await say(isDryRun ? "Without --dry-run, this would:" : "Changes:");
+  if (changes.length > 0 || needsRestart || replace !== undefined)
+    await say(isDryRun ? "Without --dry-run, this would:" : "Changes:");
   if (needsRestart && !isDryRun) await files.writeText(RESTART_DUE, "");
   for (const change of changes) {
     await say(`  ${change.text}`);
@@ -89,9 +90,9 @@ export async function setUp(
     const action = needsRestart ? "restart" : "start";
     await say(await runNode(platform, machine, plan, isRenewal ? null : action));
   }
-  // Last, where the list of changes does not hide it.
-  const hint = isRenewal ? null : idleCoresHint(plan.cores);
-  if (hint !== null) await say(hint);
+  // Last, where the list of changes does not hide them.
+  const notes = [isRenewal ? null : idleCoresHint(plan.cores), certificateWarning(plan)];
+  for (const note of notes) if (note !== null) await say(note);
 }
 
 /** Returns what is left to do. Without an action, the node is left as it is. @throws CliError, as followStart */
@@ -156,12 +157,17 @@ export async function printJoinToken(platform: Platform, plan: Plan): Promise<vo
   await platform.stdout.write(`${token}\n`);
 }
 
-function summaryOf({ config: { node }, certificate }: Plan): string {
+function summaryOf({ config: { node } }: Plan): string {
   const machine = node.machine === undefined ? "" : `, machine ${node.machine}`;
-  const summary = `Node ${node.peerUrl} in region ${node.region}, zone ${node.zone}${machine}.`;
-  if (certificate === null || certificate.url !== null) return summary;
+  // Without the scheme, which is `http` also where peers use TLS.
+  const { host } = new URL(node.peerUrl);
+  return `Node ${host} in region ${node.region}, zone ${node.zone}${machine}.`;
+}
+
+function certificateWarning({ config: { node }, certificate }: Plan): string | null {
+  if (certificate === null || certificate.url !== null) return null;
   return (
-    `${summary}\nWarning: the certificate is for ${certificate.names}, so clients will refuse it at ${node.url}. ` +
+    `Warning: the certificate is for ${certificate.names}, so clients will refuse it at ${node.url}. ` +
     `Give this machine's certificate, or set GYRE_ADVERTISE in ${OPTIONS_FILE} to an address that it is valid for.`
   );
 }

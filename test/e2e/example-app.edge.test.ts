@@ -94,7 +94,7 @@ async function startExample(nodes?: Record<string, string[]>): Promise<Worker> {
 async function startServer(command: string) {
   const [runtime = "", ...flags] = command.split(" ");
   const env = {
-    GYRE_URLS: cluster.nodes.map(({ url }) => url).join(),
+    GYRE_URL: cluster.nodes.map(({ url }) => url).join(),
     GYRE_TOKEN: appToken,
     PORT: "0",
   };

@@ -7,11 +7,11 @@ import { createApp } from "./app.ts";
 import { runJobs } from "./erasures.ts";
 
 const {
-  GYRE_URLS = "http://127.0.0.1:7101,http://127.0.0.1:7102",
+  GYRE_URL = "http://127.0.0.1:7101,http://127.0.0.1:7102",
   GYRE_TOKEN,
   PORT = "3000",
 } = process.env;
-const gyre = createClient({ endpoints: GYRE_URLS, token: GYRE_TOKEN, namespace: "board" });
+const gyre = createClient({ endpoints: GYRE_URL, token: GYRE_TOKEN, namespace: "board" });
 const app = createApp();
 
 const server = serve(

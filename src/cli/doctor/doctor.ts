@@ -83,6 +83,13 @@ function urgency({ severity, check }: Finding): number {
   return (severity === "serious" ? 0 : CHECKS.length) + CHECKS.indexOf(check);
 }
 
+/** The cluster does not tell how its nodes are started. */
+const SERVE_NOTE = [
+  "In gyre serve, ... stands for a node's other options. If you use gyre setup, those are in /etc/gyre/gyre.env,",
+  "and docs/operations/production.md has the steps to add or replace a machine.",
+  "",
+];
+
 function render(
   findings: readonly Finding[],
   unchecked: readonly string[],
@@ -100,6 +107,7 @@ function render(
       `    ${command}`,
       "",
     ]),
+    ...(findings.some(({ command }) => command.startsWith("gyre serve ")) ? SERVE_NOTE : []),
     ...unchecked.map((note) => `Not checked: ${note}`),
     `Examined ${counted(members, "member")}: ${summary}`,
   ];

@@ -121,9 +121,7 @@ describe("the pages", () => {
 
   test("name only environment variables that are read", () => {
     const names = MANUAL.flatMap((page) => text(page).match(/\bGYRE_[A-Z0-9_]+/g) ?? []);
-    // Read by an example application.
-    const others = ["GYRE_URLS"];
-    const known = names.filter((name) => !others.includes(name)).map((name) => [name, "x"]);
+    const known = names.map((name) => [name, "x"]);
     expect(known.length).toBeGreaterThan(40);
     expect(findUnknownVariables(Object.fromEntries(known))).toEqual([]);
   });

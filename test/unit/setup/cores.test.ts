@@ -37,7 +37,9 @@ describe("--cores", () => {
     const host = await running(0);
     expect(optionsOf(host)).not.toHaveProperty("GYRE_CORES");
     expect(host.platform.stored.has(CORES_DROP_IN)).toBe(false);
-    expect(host.platform.errText()).toMatch(/one of this machine's 4 cores.*--cores all.*\n$/);
+    expect(host.platform.errText()).toMatch(
+      /one of this machine's 4 cores.*--cores all.*rebalance.*\n$/,
+    );
   });
 
   test("is in the command for the other machines, with HTTPS", async () => {

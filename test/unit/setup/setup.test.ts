@@ -116,7 +116,9 @@ describe("the first machine", () => {
     host.machine.readCertificate = () =>
       Promise.resolve({ cert: "c", key: "k", names: "IP Address:10.0.0.2", url: null });
     expect(await host.setup(...FIRST, ...HTTPS)).toBe(0);
-    expect(host.platform.errText()).toMatch(/is for IP Address:10.0.0.2, .* https:..10.0.0.1:7443/);
+    const lastLine = host.platform.errText().trimEnd().split("\n").at(-1);
+    expect(lastLine).toMatch(/is for IP Address:10.0.0.2, .* https:..10.0.0.1:7443/);
+    expect(host.platform.errText()).not.toContain("serves clients at");
   });
 });
 

@@ -71,6 +71,9 @@ test("a member that is down comes before a warning, each with its command", asyn
     "  Read the log of the backup job. To add one restore point now, and delete none:",
     `    gyre backup --cluster REPOSITORY --incremental --encrypt-to PUBLIC_KEY --url ${url}`,
     "",
+    "In gyre serve, ... stands for a node's other options. If you use gyre setup, those are in /etc/gyre/gyre.env,",
+    "and docs/operations/production.md has the steps to add or replace a machine.",
+    "",
     "Examined 3 members: 1 serious, 1 warning",
     "",
   ]);
