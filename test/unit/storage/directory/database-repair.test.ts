@@ -63,6 +63,10 @@ describe.each((await sqliteDrivers()).map((driver) => ({ name: driver.name, driv
         );
         store.meta.set(BACKUP_PASSES_META, Uint8Array.of(1));
       });
+      setOnlyCopy(isOnlyCopy);
+    }
+
+    function setOnlyCopy(isOnlyCopy: boolean): void {
       const directory = openTestDirectory(driver, path);
       directory.setOnlyCopy(isOnlyCopy);
       directory.close();
@@ -97,6 +101,25 @@ describe.each((await sqliteDrivers()).map((driver) => ({ name: driver.name, driv
       expect(databaseFiles()).toEqual(["gyre.db"]);
       expect(statSync(file).mode & 0o777).toBe(0o600);
       expect(checkDatabase({ path, files, driver, hasher }).state).toBe("sound");
+    });
+
+    function breakEmptySideTable(isOnlyCopy: boolean): void {
+      run(({ write }) => {
+        for (const each of KEYS) write(each, textOf(each));
+      });
+      setOnlyCopy(isOnlyCopy);
+      damage("aside leaf");
+    }
+
+    test("finds that the empty side table is broken, before a hint needs it", () => {
+      breakEmptySideTable(false);
+      expect(run(() => undefined)).toContain("database-damaged");
+      expect(checkDatabase({ path, files, driver, hasher }).state).toBe("sound");
+    });
+
+    test("serves the only copy although its empty side table is broken", () => {
+      breakEmptySideTable(true);
+      expect(run(readAll)).toEqual([]);
     });
 
     test("keeps the commits that are only in the log", () => {
