@@ -11,7 +11,7 @@ import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { generateIdentity, identityToRecipient } from "age-encryption";
+import { generateX25519Identity, identityToRecipient } from "age-encryption";
 import { readCommandLine } from "../support/command-line.ts";
 import { installGyre } from "../support/harness/installed-gyre.ts";
 import { LocalPods } from "../support/harness/local-pods.ts";
@@ -176,7 +176,7 @@ try {
   const values = [
     "monitoring.enabled=true,monitoring.tokenSecret=metrics-token",
     `backup.enabled=true,backup.repository=s3://${BUCKET}/gyre,backup.tokenSecret=backup-token`,
-    `backup.credentialsSecret=aws,backup.encryptTo={${await identityToRecipient(await generateIdentity())}}`,
+    `backup.credentialsSecret=aws,backup.encryptTo={${await identityToRecipient(await generateX25519Identity())}}`,
   ];
   run(helm(...values));
   installGyre(directory);

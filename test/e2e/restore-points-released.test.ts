@@ -4,7 +4,7 @@ import { execFile } from "node:child_process";
 import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { generateIdentity, identityToRecipient } from "age-encryption";
+import { generateX25519Identity, identityToRecipient } from "age-encryption";
 import { gyreCommand } from "../support/harness/dev-cluster.ts";
 import {
   RELEASE_0_3,
@@ -170,7 +170,7 @@ async function continueRepository(
   const at = (path: string): string => `${cluster.node(0).url}/v1/kv/${path}`;
   const run = runnerIn(cluster);
   const put = (body: string) => askWhenReady(at(`default/${body}`), { method: "PUT", body });
-  const identity = await generateIdentity();
+  const identity = await generateX25519Identity();
   writeFileSync(join(cluster.directory, "key.txt"), identity);
   const plain = ["backup", "--cluster", "points", "--incremental"];
   const backup = [...plain, "--encrypt-to", await identityToRecipient(identity)];

@@ -2,7 +2,7 @@
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
 import { readdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { generateIdentity, identityToRecipient } from "age-encryption";
+import { generateX25519Identity, identityToRecipient } from "age-encryption";
 import { measureCommand } from "../support/harness/measured-command.ts";
 import { askWhenReady, jsonOf, until } from "../support/harness/requests.ts";
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
@@ -32,7 +32,7 @@ async function restart(at: number): Promise<void> {
 }
 
 test("the first point is full, and later ones are increments that a backup token can take", async () => {
-  const identity = await generateIdentity();
+  const identity = await generateX25519Identity();
   writeFileSync(join(directory, "key.txt"), identity);
   const backup = [
     "backup",

@@ -6,6 +6,8 @@ import type { Platform } from "../../program/platform/platform.ts";
 /** Loaded only for an encrypted repository. */
 const age = () => import("age-encryption");
 
+const POST_QUANTUM = /^age1(?:tag)?pq1/;
+
 export class WrongIdentityError extends CliError {}
 
 export interface Identities {
@@ -19,6 +21,11 @@ export async function parseRecipients(text: string | undefined): Promise<readonl
   const recipients = [...new Set(text.split(",").map((one) => one.trim()))].sort();
   // Neither the text nor the library's error is passed on, because the text may be a secret key.
   if (await packPart(new Uint8Array(0), recipients).catch(() => null)) return recipients;
+  if (new Set(recipients.map((one) => POST_QUANTUM.test(one))).size > 1) {
+    throw usageError(
+      "Cannot use post-quantum keys and others together in --encrypt-to, because the others would undo their protection. Give keys of one kind",
+    );
+  }
   throw usageError(
     "Cannot use --encrypt-to, want public keys that begin with age1, separated by commas. `age-keygen -y FILE` prints that of an identity",
   );

@@ -1,6 +1,6 @@
 /** Runs the commands for restore points against whole nodes in this process, and a bucket in memory. */
 import { expect } from "bun:test";
-import { generateIdentity, identityToRecipient } from "age-encryption";
+import { generateX25519Identity, identityToRecipient } from "age-encryption";
 import type { DataWorld } from "../../../../src/offline/data-tools.ts";
 import type { FakePlatform, FakeServer } from "../../../support/cli-platform.ts";
 import { FakeS3 } from "../../../support/fake-s3.ts";
@@ -14,7 +14,7 @@ export const BACKUP: readonly string[] = ["backup", "--cluster", PLACE, "--retry
 export const FIRST_BACKUP: readonly string[] = [...BACKUP, "--new-repository"];
 const driver = await systemDriver();
 /** Each machine has it in key.txt. */
-export const identity: string = await generateIdentity();
+export const identity: string = await generateX25519Identity();
 export const recipient: string = await identityToRecipient(identity);
 
 export function machine(cluster: LiveCluster, s3: FakeS3, server?: FakeServer): FakePlatform {

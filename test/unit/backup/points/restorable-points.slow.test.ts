@@ -1,6 +1,6 @@
 /** A backup that reports success can be restored, and a restore needs only the objects of its own point. */
 import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
-import { generateIdentity, identityToRecipient } from "age-encryption";
+import { generateX25519Identity, identityToRecipient } from "age-encryption";
 import { decodePoint, encodePoint, type Point } from "../../../../src/backup/repository/point.ts";
 import type { FakePlatform } from "../../../support/cli-platform.ts";
 import { FakeS3, s3Error } from "../../../support/fake-s3.ts";
@@ -175,7 +175,7 @@ test("verify fails if the key does not open the newest or the chosen point", asy
   const s3 = new FakeS3();
   const verify = ["verify", PLACE, "--identity-file", "key.txt"];
   const old = await json(source, s3, ...FIRST_BACKUP, "--encrypt-to", recipient);
-  const other = await identityToRecipient(await generateIdentity());
+  const other = await identityToRecipient(await generateX25519Identity());
   const { id } = await json(source, s3, ...BACKUP, "--encrypt-to", other);
   await fails(machine(source, s3), 1, `key.txt cannot restore ${id}`, ...verify);
   await fails(machine(source, s3), 1, "holds no key", ...verify, "--point", id);

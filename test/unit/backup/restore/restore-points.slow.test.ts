@@ -1,6 +1,10 @@
 /** Restore points in a bucket, against whole nodes in this process. */
 import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { generateIdentity, identityToRecipient } from "age-encryption";
+import {
+  generateHybridIdentity,
+  generateX25519Identity,
+  identityToRecipient,
+} from "age-encryption";
 import { FakeS3, s3Error } from "../../../support/fake-s3.ts";
 import { LiveCluster } from "../../../support/live-cluster.ts";
 import { contents, ok, succeeds } from "../cluster/live-commands.ts";
@@ -127,7 +131,7 @@ describe("a chain of encrypted points", async () => {
   });
 
   test("is verified with a new key too, by its checksums", async () => {
-    const [bucket, next] = [new FakeS3(s3.objects), await generateIdentity()];
+    const [bucket, next] = [new FakeS3(s3.objects), await generateX25519Identity()];
     await json(source, bucket, ...BACKUP, "--encrypt-to", await identityToRecipient(next));
     const run = machine(source, bucket);
     run.stored.set("key.txt", Buffer.from(next));
@@ -147,7 +151,7 @@ describe("a chain of encrypted points", async () => {
   test("refuses mistakes, and changes nothing", async () => {
     const [other, bucket] = [await start("home"), new FakeS3(s3.objects)];
     const run = machine(other, bucket);
-    run.stored.set("other.txt", Buffer.from(await generateIdentity()));
+    run.stored.set("other.txt", Buffer.from(await generateX25519Identity()));
     await fails(run, 1, "other.txt holds no key", ...RESTORE.with(3, "other.txt"));
     await fails(run, 2, "name its key with --identity-file", "restore", PLACE);
     await fails(run, 2, "want a file from age-keygen", ...RESTORE.with(3, "secret"));
@@ -163,6 +167,8 @@ describe("a chain of encrypted points", async () => {
     await fails(run, 1, "other.txt holds no key", "verify", PLACE, "--identity-file", "other.txt");
     bucket.objects.set(`p/points/${first.id}/${third.id}.json`, Uint8Array.of(1));
     await fails(run, 2, "want public keys", ...BACKUP, "--encrypt-to", identity);
+    const mixed = `${recipient},${await identityToRecipient(await generateHybridIdentity())}`;
+    await fails(run, 2, "keys of one kind", ...BACKUP, "--encrypt-to", mixed);
     await fails(run, 2, 'Cannot use --keep "30"', ...BACKUP, "--keep", "30");
     await fails(machine(source, bucket), 2, "is encrypted: give --encrypt-to", ...BACKUP);
     expect(run.errText()).not.toContain(identity);
