@@ -104,7 +104,8 @@ describe("a batch", () => {
       const body = encode({ ops }, { maxDepth: 1_000 });
       const response = await world.call("POST", "/v1/batch/default", { body, headers });
       expect(response.status).toBe(200);
-      return (decode(await response.arrayBuffer()) as { results: Result[] }).results;
+      const bytes = await response.arrayBuffer();
+      return (decode(bytes, { maxDepth: 1_000 }) as { results: Result[] }).results;
     };
     const put = { op: "put", key: "a", value: new Uint8Array(0), metadata: deep };
     expect(await exchange([put])).toMatchObject([{ status: 204 }]);
