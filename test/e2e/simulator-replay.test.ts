@@ -7,7 +7,7 @@ import { runSeed } from "../simulation/run-seed.ts";
 
 setDefaultTimeout(240_000);
 
-const MAIN = fileURLToPath(new URL("../simulation/main.ts", import.meta.url));
+const CHILD = fileURLToPath(new URL("support/replay-child.ts", import.meta.url));
 const BIN = fileURLToPath(new URL("../../node_modules/.bin/", import.meta.url));
 const RUNTIMES = [["node"], ["bun"], ["deno", "run", "-A"]];
 /** These cover many operations in one event-loop turn, lost databases, and large values. */
@@ -20,10 +20,11 @@ const WATCH_SEED = 2;
 /** It has orderly restarts. */
 const APPLICATIONS_SEED = 10;
 
-function hashUnder(runtime: readonly string[], seed: number, profile: Profile): string {
+/** All runs share a process, because loading the sources costs about as much as a run. */
+function hashesUnder(runtime: readonly string[], runs: readonly string[]): string[] {
   const [program = "", ...flags] = runtime;
-  const args = [...flags, MAIN, "--seed", String(seed), "--profile", profile, "--hash"];
-  return execFileSync(BIN + program, args, { encoding: "utf8" }).trim();
+  const output = execFileSync(BIN + program, [...flags, CHILD, ...runs], { encoding: "utf8" });
+  return output.trim().split("\n");
 }
 
 describe("the simulator replays", () => {
@@ -46,10 +47,9 @@ describe("the simulator replays", () => {
       [WATCH_SEED, "watch"],
       [APPLICATIONS_SEED, "applications"],
     ];
-    for (const [seed, profile] of runs) {
-      const hashes = RUNTIMES.map((runtime) => hashUnder(runtime, seed, profile));
-      expect(hashes[0]).toMatch(/^[0-9a-f]{16}$/);
-      expect(hashes).toEqual([hashes[0], hashes[0], hashes[0]] as string[]);
-    }
+    const names = runs.map(([seed, profile]) => `${profile}:${seed}`);
+    const [onNode, ...others] = RUNTIMES.map((runtime) => hashesUnder(runtime, names));
+    expect(onNode).toEqual(names.map((name) => expect.stringMatching(`^${name} [0-9a-f]{16}$`)));
+    expect(others).toEqual([onNode, onNode] as string[][]);
   });
 });
