@@ -35,6 +35,7 @@ export class PauseDetector implements Worker {
   #steppedMs = Number.NEGATIVE_INFINITY;
   #catchingUp: Promise<void> | null = null;
   #refreshes = 0;
+  #hasMissed = false;
 
   /**
    * `refresh` gets `all` after `missed`, and at startup, when peers that stopped before this node still count as down.
@@ -52,9 +53,12 @@ export class PauseDetector implements Worker {
     return Promise.resolve(SUSPICION_TICK_MS);
   }
 
-  /** Reports a change missed without a pause. The next request waits for a catch-up all the same. */
+  /**
+   * Reports a change missed without a pause. The next request waits for a catch-up all the same. It does not set
+   * `isBehind`, or each new namespace could make a node with slow peers refuse all its clients.
+   */
   missed(): void {
-    this.#dueMs = Number.NEGATIVE_INFINITY;
+    this.#hasMissed = true;
   }
 
   /**
@@ -72,11 +76,13 @@ export class PauseDetector implements Worker {
     const isDeaf = nowMs - this.#steppedMs > BUSY_MAX_MS;
     // A busy process is not a paused one: a pause is a gap between two signs of life.
     this.#dueMs = nowMs + SUSPICION_TICK_MS;
-    if (lateMs > 0 || isDeaf) {
+    if (lateMs > 0 || isDeaf || this.#hasMissed) {
+      const asksAll = this.#hasMissed || lateMs === Number.POSITIVE_INFINITY;
+      this.#hasMissed = false;
       this.#steppedMs = nowMs;
       const isLong = lateMs > BEHIND_AFTER_PAUSE_MS || isDeaf;
       if (isLong) this.#refreshes++;
-      const refreshing = this.#refresh(lateMs === Number.POSITIVE_INFINITY).then(() => {
+      const refreshing = this.#refresh(asksAll).then(() => {
         if (isLong) this.#refreshes--;
       });
       const running = Promise.race([refreshing, sleep(this.#clock, CATCH_UP_MAX_MS)]);

@@ -3,7 +3,10 @@ import { PauseDetector } from "../../../../src/cluster/members/pause-detector.ts
 import type { MachineClock } from "../../../../src/env/clock.ts";
 
 /** A detector in a process that paused for this long between two steps. Its peers have not responded yet. */
-async function after(pauseMs: number): Promise<{ asks: boolean; isBehind: boolean }> {
+async function after(
+  pauseMs: number,
+  hasMissed = false,
+): Promise<{ asks: boolean; isBehind: boolean }> {
   let nowMs = 0;
   const clock = {
     wallMs: () => nowMs,
@@ -18,6 +21,7 @@ async function after(pauseMs: number): Promise<{ asks: boolean; isBehind: boolea
   await detector.catchingUp();
   expect(detector.isBehind).toBe(false);
   nowMs = restMs + pauseMs;
+  if (hasMissed) detector.missed();
   const asks = detector.catchingUp() !== null;
   return { asks, isBehind: detector.isBehind };
 }
@@ -51,4 +55,9 @@ test("any pause starts a catch-up, but only a long one sets isBehind", async () 
   expect(await after(100)).toEqual({ asks: false, isBehind: false });
   expect(await after(600)).toEqual({ asks: true, isBehind: false });
   expect(await after(1_500)).toEqual({ asks: true, isBehind: true });
+});
+
+test("a missed change starts a catch-up, but sets isBehind only with a long pause", async () => {
+  expect(await after(0, true)).toEqual({ asks: true, isBehind: false });
+  expect(await after(1_500, true)).toEqual({ asks: true, isBehind: true });
 });
