@@ -20,7 +20,7 @@ const WATCH_SEED = 2;
 /** It has orderly restarts. */
 const APPLICATIONS_SEED = 10;
 
-/** All runs share a process, because loading the sources costs about as much as a run. */
+/** All runs share a process, so that each runtime loads the sources once. */
 function hashesUnder(runtime: readonly string[], runs: readonly string[]): string[] {
   const [program = "", ...flags] = runtime;
   const output = execFileSync(BIN + program, [...flags, CHILD, ...runs], { encoding: "utf8" });
