@@ -2,9 +2,9 @@
  * The embedded nodes of this process, by data directory. Hot reloading runs `createNode` again while the first node is
  * still running, so a second call gets the running node (docs/internals/embedding.md#an-embedded-node-never-exits).
  */
-import { realpathSync } from "node:fs";
-import { basename, dirname, join, resolve } from "node:path";
+import { resolve } from "node:path";
 import type { ClientFetch } from "../http-server/listener.ts";
+import { followLinks } from "../system/follow-links.ts";
 import type { EmbeddedNode, NodeLogger, NodeOptions } from "./options.ts";
 
 /** What the callers of `createNode` share. It has no classes: each caller may have its own copy of the modules. */
@@ -43,7 +43,7 @@ export async function findOrStart(
 ): Promise<RunningNode> {
   host[TABLE] ??= new Map();
   const entries = host[TABLE];
-  const path = realPathOf(resolve(directory));
+  const path = followLinks(resolve(directory));
   const wanted = comparable(options);
   for (let entry = entries.get(path); entry !== undefined; entry = entries.get(path)) {
     const node = await entry.node.catch(() => null);
@@ -59,15 +59,6 @@ export async function findOrStart(
   const deleted = node.then(({ released }) => released).then(remove, remove);
   entries.set(path, { options: wanted, node, deleted });
   return await node;
-}
-
-/** Resolves symbolic links in the part of an absolute path that exists. */
-function realPathOf(path: string): string {
-  try {
-    return realpathSync(path);
-  } catch {
-    return dirname(path) === path ? path : join(realPathOf(dirname(path)), basename(path));
-  }
 }
 
 /** The options as JSON text. A directory has many spellings, and every reload creates a new logger object. */

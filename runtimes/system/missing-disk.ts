@@ -1,6 +1,7 @@
 /** Recognizes a path whose disk is not mounted. What is written there lands on the disk below, and is hidden later. */
 import { existsSync, readdirSync } from "node:fs";
-import { followLinks, parseMounts, unescapeField } from "./mounts.ts";
+import { followLinks } from "./follow-links.ts";
+import { parseMounts, unescapeField } from "./mounts.ts";
 import { readIfThere } from "./read-if-there.ts";
 
 export interface MountFiles {

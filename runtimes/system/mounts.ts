@@ -1,10 +1,4 @@
 /** Finds the mount that holds a path, on Linux. */
-import { readlinkSync } from "node:fs";
-import { isAbsolute, join } from "node:path";
-import process from "node:process";
-
-/** Linux follows no more links in one path. */
-const LINKS_MAX = 40;
 
 /** A line of /proc/self/mountinfo; see proc(5). */
 export interface Mount {
@@ -46,23 +40,4 @@ export function visibleMount(path: string, mounts: readonly Mount[]): Mount | un
     return child === undefined ? mount : descend(child);
   };
   return above[0] && descend(above[0]);
-}
-
-/** Unlike realpath, it accepts missing names, and links to them. */
-export function followLinks(path: string): string {
-  const names = path.split("/");
-  let at = isAbsolute(path) ? "/" : process.cwd();
-  for (let links = 0; names.length > 0 && links <= LINKS_MAX;) {
-    const next = join(at, names.shift() ?? "");
-    try {
-      const target = readlinkSync(next);
-      names.unshift(...target.split("/"));
-      if (isAbsolute(target)) at = "/";
-      links++;
-    } catch {
-      // Missing, or not a link.
-      at = next;
-    }
-  }
-  return at;
 }

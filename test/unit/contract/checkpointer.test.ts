@@ -1,7 +1,14 @@
 /** The contract of Checkpointer (src/env/sqlite.ts), on real threads. */
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
-import { copyFileSync, mkdirSync, readdirSync, renameSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  mkdirSync,
+  readdirSync,
+  renameSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import process from "node:process";
@@ -48,6 +55,17 @@ function isLockedForOthers(): boolean {
 
 for (const [index, driver] of (await sqliteDrivers({ ownsProcess: true })).entries()) {
   describe(`the checkpoint thread of ${driver.name}`, () => {
+    test("reaches a database through a symbolic link", async () => {
+      const link = join(temporary.path, "link");
+      symlinkSync(join(file, ".."), link);
+      const { database, checkpointer } = openShared(driver, join(link, "gyre.db"));
+      await startThread(checkpointer);
+      database.exec("INSERT INTO notes VALUES ('first')");
+      expect([checkpointer.obstacle, await checkpoint(checkpointer)]).toEqual([null, null]);
+      expect(isIn(file, "first")).toBe(true);
+      database.close();
+    });
+
     test("copies the log beside an open transaction, and keeps all other connections out", async () => {
       const { database, checkpointer } = openShared(driver, file);
       await startThread(checkpointer);

@@ -1,7 +1,7 @@
 /** The contract of SqliteDriver (src/env/sqlite.ts), where the libraries behind it differ. */
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
-import { writeFileSync } from "node:fs";
+import { symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import {
@@ -74,6 +74,17 @@ for (const driver of await sqliteDrivers()) {
     afterEach(() => {
       database.close();
       temporary.remove();
+    });
+
+    test("opens and attaches databases whose paths have a symbolic link", () => {
+      const link = join(temporary.path, "link");
+      symlinkSync(".", link);
+      const written = driver.open(join(link, "a.db"));
+      written.exec("CREATE TABLE items (value); INSERT INTO items VALUES (7)");
+      written.close();
+      driver.open(join(link, "a.db"), { readOnly: true }).close();
+      database.prepare("ATTACH ? AS linked").run(join(link, "a.db"));
+      expect(select("(SELECT value FROM linked.items)")).toBe(7);
     });
 
     test.each(EMPTY_BLOBS)("binds an empty blob as a blob: %s", (_, make) => {
