@@ -226,7 +226,9 @@ describe.skipIf(lacksBrowser)("the live data view in Chromium", () => {
     await user.see(".facts", `revision${revision}`);
     await user.button("Edit");
     await add();
-    await user.see("pre", "2400");
+    // The dialog and the panel each read the key, and the next dialog opens with what the panel has.
+    await user.see("dialog pre", "2400");
+    await user.see("#detail pre", "2400");
     await user.submit("dialog", { value: "lost" });
     await user.see("dialog .error", "has changed");
     await user.button("Cancel");
