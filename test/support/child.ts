@@ -36,8 +36,10 @@ export function startChild(script: string, args: readonly string[], filesMax?: n
     if (first === undefined) unread.push(line);
     else first.resolve(line);
   });
+  let silence: Error | null = null;
   lines.on("close", () => {
-    for (const each of waiting.splice(0)) each.reject(new Error(`${script} ended without a line`));
+    silence = new Error(`${script} ended without a line`);
+    for (const each of waiting.splice(0)) each.reject(silence);
   });
   // "close" comes when its output has been read to the end as well.
   const ended = new Promise<number | string>((resolve) => {
@@ -50,6 +52,7 @@ export function startChild(script: string, args: readonly string[], filesMax?: n
     line: () => {
       const line = unread.shift();
       if (line !== undefined) return Promise.resolve(line);
+      if (silence !== null) return Promise.reject(silence);
       const next = Promise.withResolvers<string>();
       waiting.push(next);
       return next.promise;

@@ -9,7 +9,9 @@ import { watchSupervisor } from "../../../runtimes/startup/supervisor-link.ts";
 import { systemDriver } from "../../support/sqlite-drivers.ts";
 
 const ignore = (): void => undefined;
-await watchSupervisor({ debug: ignore, info: ignore, warn: ignore, error: ignore }, 0, 20);
+const error = (event: string, fields?: object): void =>
+  void writeSync(2, `${event} ${JSON.stringify(fields)}\n`);
+await watchSupervisor({ debug: ignore, info: ignore, warn: ignore, error }, 0, 20);
 const { url } = await listenHealth({
   host: "127.0.0.1",
   port: 0,
@@ -18,8 +20,8 @@ const { url } = await listenHealth({
   silenceMaxMs: 1_000,
 });
 const database = (await systemDriver()).open(process.argv[2] ?? "");
-// With this cache, each lookup reads the file.
-database.exec(`PRAGMA cache_size=2; CREATE TABLE t (body BLOB);
+// With this cache, each lookup reads the file. An fsync would wait for the writes of other tests.
+database.exec(`PRAGMA cache_size=2; PRAGMA synchronous=OFF; CREATE TABLE t (body BLOB);
   WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 100)
   INSERT INTO t SELECT zeroblob(3000) FROM n`);
 writeSync(1, `${url}\n`);

@@ -11,6 +11,9 @@ import {
 import { startChild } from "../../support/child.ts";
 import { until } from "../../support/harness/requests.ts";
 
+/** Less than the test's timeout, so that a failure names its step, and the child is ended. */
+const STEP_MS = 40_000;
+
 test("only one announced call that goes on working counts as progress", () => {
   let work = 0;
   const hasProgressed = observeProgress(ownBlockingCalls(), () => work);
@@ -42,13 +45,17 @@ test("a node in a long statement reports progress, and is alive but not ready", 
   const script = join(import.meta.dirname, "blocking-calls-child.ts");
   const child = startChild(script, [join(directory, "long.db")]);
   try {
-    let url = await child.line();
-    // Creating the table may have been slow enough for a report.
-    while (!url.startsWith("http")) url = await child.line();
-    expect(JSON.parse(await child.line())).toEqual({ kind: "working" });
-    const textOf = async (path: string) => (await fetch(url + path)).text();
-    await until("the silence", async () => (await textOf("/readyz")).match("unresponsive")?.[0]);
-    await until("liveness", async () => (await textOf("/livez")) === "ok\n" || undefined);
+    // Creating the table may have been slow enough for a report before the URL.
+    const urlAt = () => child.unread.findIndex((line) => line.startsWith("http"));
+    const url = await until("the URL", () => child.unread[urlAt()], STEP_MS);
+    const report = await until("a report", () => child.unread[urlAt() + 1], STEP_MS);
+    expect(JSON.parse(report)).toEqual({ kind: "working" });
+    const says = (path: string, text: string) => async () => {
+      const response = await fetch(url + path, { signal: AbortSignal.timeout(STEP_MS) });
+      return (await response.text()).includes(text) || undefined;
+    };
+    await until("the silence", says("/readyz", "unresponsive"), STEP_MS);
+    await until("liveness", says("/livez", "ok\n"), STEP_MS);
   } finally {
     child.process.kill("SIGKILL");
     await child.ended;
