@@ -62,6 +62,17 @@ describe("home-member", () => {
     expect(verdicts).toEqual(["home-member"]);
   });
 
+  test("lets a write for the judge go straight to an owner, but not to a fallback", () => {
+    const { verdicts, key, writes, arrive } = machine([1, 2]);
+    const [first, second] = [arrive(1, 0), arrive(2, 0)];
+    writes.forwarded(1, 0, 2, true);
+    writes.executed(first, key, 2);
+    expect(verdicts).toEqual([]);
+    writes.forwarded(2, 0, 3, true);
+    writes.executed(second, key, 3);
+    expect(verdicts).toEqual(["home-member"]);
+  });
+
   test("allows any coordinator while the home member does not respond", () => {
     const { verdicts, silent, key, writes, arrive } = machine();
     silent.add(1);

@@ -2,7 +2,9 @@
 import { MESSAGES_PATH } from "../../../src/cluster/peers/auth/peer-auth.ts";
 import type { WireFields } from "../../../src/cluster/peers/wire/peer-channel.ts";
 import { decodeRequest } from "../../../src/cluster/peers/wire/peer-codec.ts";
+import { isBelowQuorum } from "../../../src/core/layout/consistency.ts";
 import { FORWARD } from "../../../src/replication/messages/forward-message.ts";
+import { isConditional } from "../../../src/replication/replica/precondition.ts";
 import { RelayedWrites } from "../checkers/relayed-writes.ts";
 import { isHintSideTable } from "../holdings.ts";
 import type { World } from "./channel-world.ts";
@@ -35,10 +37,12 @@ export function watchWrites(world: World, homes: Homes): RelayedWrites {
     for (let at = 0; at < flat.length; at += 3) {
       if (flat[at] !== FORWARD.id) continue;
       const fields = flat[at + 2] as WireFields;
-      const { content } = FORWARD.request.decode(fields, hasher, world.node(from).id).request;
+      const { request } = FORWARD.request.decode(fields, hasher, world.node(from).id);
+      const { content, consistency } = request;
+      const isForJudge = isConditional(request) && !isBelowQuorum(consistency);
       // A put's metadata is its id.
       const id = content.deleted ? ledger.opOfDigest(content.idempotencyKey) : content.metadata;
-      if (id !== "") writes.forwarded(Number(id), from, to);
+      if (id !== "") writes.forwarded(Number(id), from, to, isForJudge);
     }
   };
   return writes;

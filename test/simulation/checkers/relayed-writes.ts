@@ -5,7 +5,8 @@
  * - `executed-once`: a plain write gets at most one dot for each time that its client sent it, even if a crash undoes
  *   the first. `linearizable` and `counter-totals` find a second execution in the other kinds.
  * - `home-member`: while the key's home member responds, it coordinates each plain write that arrives at its machine,
- *   or itself forwards it to the coordinator. Of two conditional puts that it coordinates, one has seen the other.
+ *   or itself forwards it to the coordinator. Only a write for the key's judge may go straight to an owner, and from
+ *   one owner to the next. Of two conditional puts at one machine, one has seen the other.
  * - `no-fallback`: no member coordinates a write as a fallback if the key's owners are all on its machine.
  */
 import type { Op } from "../history.ts";
@@ -25,9 +26,16 @@ export interface RelayParts {
 
 type Write = Pick<Op, "id" | "past">;
 
+interface Forward {
+  readonly from: number;
+  readonly to: number;
+  /** It has a condition, and a consistency of at least `quorum`. */
+  readonly isForJudge: boolean;
+}
+
 interface Trail {
   readonly arrivals: { readonly node: number; readonly atMs: number }[];
-  readonly forwards: { readonly from: number; readonly to: number }[];
+  readonly forwards: Forward[];
   readonly coordinators: number[];
 }
 
@@ -45,8 +53,8 @@ export class RelayedWrites {
     this.#trailOf(id).arrivals.push({ node, atMs: this.#parts.nowMs() });
   }
 
-  forwarded(id: number, from: number, to: number): void {
-    this.#trailOf(id).forwards.push({ from, to });
+  forwarded(id: number, from: number, to: number, isForJudge = false): void {
+    this.#trailOf(id).forwards.push({ from, to, isForJudge });
   }
 
   /** `coordinator` has given the write a new dot. */
@@ -63,6 +71,8 @@ export class RelayedWrites {
     const isChosen = (home: number): boolean =>
       home === coordinator || forwards.some(({ from, to }) => from === home && to === coordinator);
     if (homes.some(isChosen)) return;
+    const isJudged = forwards.some(({ to, isForJudge }) => isForJudge && to === coordinator);
+    if (isJudged && key.owners.includes(coordinator)) return;
     report(
       "home-member",
       `op ${id} of ${key.name} was coordinated at ${coordinator}, which its home member ${homes.join(" or ")} did not choose`,
