@@ -18,6 +18,9 @@ const ELSEWHERE = new Set([
   "src/client/undici/interface.ts",
   "src/client/undici/raw-headers.ts",
   "src/client/undici/replay.ts",
+  // Likewise test/e2e/client-connections.test.ts.
+  "src/client/transport/fetch-call.ts",
+  "src/client/undici/traits.ts",
 ]);
 
 interface Covered {
