@@ -2,7 +2,7 @@
  * The tombstone of a freed value is no write of a client. The other checkers take it for the value that it stands for,
  * so this one checks that it may be: it ranks the same among concurrent writes, and the value had long expired.
  */
-import { LARGE_VALUE_BYTES } from "../../../src/core/base/limits.ts";
+import { EXPIRED_KEPT_MS, LARGE_VALUE_BYTES } from "../../../src/core/base/limits.ts";
 import { covers } from "../../../src/core/records/context.ts";
 import type { CausalRecord, Sibling } from "../../../src/core/records/version.ts";
 import type { ClockBook } from "../clocks/clock-book.ts";
@@ -55,7 +55,7 @@ export function judgeFreed(
   if (value.valueBytes > LARGE_VALUE_BYTES) world.count("large value freed");
   if (record.siblings.length > 1) world.count("value freed beside a sibling");
   const { clocks, ledger, options, nowMs } = world;
-  const dueMs = value.expiresAtMs + (options.freeing?.keptMs ?? Number.POSITIVE_INFINITY);
+  const dueMs = value.expiresAtMs + (options.freeing?.keptMs ?? EXPIRED_KEPT_MS);
   const sentMs = clocks.wallAt(ledger.op(mint.op).startMs);
   if (clocks.isAhead(mint.op, dueMs, sentMs, clocks.wallAt(nowMs))) {
     world.violate("freeing", `${what} comes before the value has been expired for long enough`);
