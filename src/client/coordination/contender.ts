@@ -45,10 +45,13 @@ export class Contender {
     this.#isFirst = false;
     try {
       // A waiter polls with gets. The first attempt expects the lock to be free.
-      const [got, mustYield] = await Promise.all([
+      const reads = [
         isFirst ? undefined : read(client, key, call),
         this.reservation.isTaken(call),
-      ]);
+      ] as const;
+      // If one fails, the other must not be left to retry after the call has ended.
+      await Promise.allSettled(reads);
+      const [got, mustYield] = await Promise.all(reads);
       this.holder = got && holderOf(got);
       if (got === undefined && !mustYield) return await this.#create(call);
       if (got && this.#uncertain.has(got.value.text()))

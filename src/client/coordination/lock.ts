@@ -185,7 +185,8 @@ async function poll(
   waitMs: number,
   signal: AbortSignal | undefined,
 ): Promise<Held> {
-  const { clock } = contender.claim;
+  const { client, clock } = contender.claim;
+  const { chance } = worldOf(client);
   const endMs = clock.nowMs() + waitMs;
   const leftMs = (): number => endMs - clock.nowMs();
   for (let attempt = 0; ; attempt++) {
@@ -199,11 +200,11 @@ async function poll(
       // A key that is busy with other waiters is no outage. The caller gives up as it would for a holder.
       const isBusy = error instanceof GyreError && error.contended && !error.indeterminate;
       if (leftMs() <= 0 && !isBusy) throw error;
-      askedMs = retryAfterMs(error) * (1 + Math.random() / 2);
+      askedMs = retryAfterMs(error) * (1 + chance() / 2);
     }
     if (leftMs() <= 0) throw await timeoutOf(contender, waitMs, signal);
     const capMs = contender.reservation.isOurs ? NEXT_POLL_CAP_MS : POLL_CAP_MS;
-    const backoffMs = Math.min(capMs, POLL_BASE_MS * 2 ** attempt) * (0.5 + Math.random() / 2);
+    const backoffMs = Math.min(capMs, POLL_BASE_MS * 2 ** attempt) * (0.5 + chance() / 2);
     await sleep(clock, Math.min(Math.max(backoffMs, askedMs), leftMs()), signal);
   }
 }

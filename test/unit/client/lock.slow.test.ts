@@ -206,6 +206,19 @@ claim("an acquire that fails with an unknown outcome leaves the lock free", asyn
   expect(await client.getText("failed")).toBeUndefined();
 });
 
+claim("a wait that ends with a failed read leaves no other read behind", async () => {
+  const client = cluster.client(0, { retries: 0 });
+  let underWay = 0;
+  client.intercept = async ({ target }) => {
+    underWay++;
+    if (target.includes("next")) await cluster.sleep(300);
+    underWay--;
+    return broken();
+  };
+  const error = await reasonOf(acquireLock(client, "outage", terms({ waitMs: 1_000 })));
+  expect([error instanceof Error, underWay]).toEqual([true, 0]);
+});
+
 claim("workers in a loop let a waiter have its turn", async () => {
   for (const workers of [1, 3]) {
     const key = `loop-${workers}`;
