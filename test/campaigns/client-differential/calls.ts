@@ -43,6 +43,8 @@ export interface Call {
   readonly isList?: true;
   /** The parts are concurrent calls on one key. */
   readonly isCrowd?: true;
+  /** The parts are the same call, so it is a matter of chance which of them gets which outcome. */
+  readonly hasEqualParts?: true;
   /** A plain write with an idempotency key, which a node may acknowledge several times. */
   readonly isIdempotent?: boolean;
   /** It makes several requests, each with a timeout of its own. */

@@ -153,8 +153,8 @@ function* checkReport(
   reference: Case,
   alone: Case,
 ): Generator<Finding> {
-  const { history, outcomes } = each;
-  for (const [index, outcome] of outcomes.entries()) {
+  const { history } = each;
+  for (const [index, outcome] of inOrder(each).entries()) {
     if (outcome.kind === "aborted") continue;
     if (history === "" || isRepeatedAlone(seed, each)) {
       const { text } = reference.outcomes[index] as Outcome;
@@ -163,10 +163,14 @@ function* checkReport(
       continue;
     }
     if (!isComparable(seed, each, alone)) continue;
-    const other = alone.outcomes[index] as Outcome;
+    const other = inOrder(alone)[index] as Outcome;
     if (outcome.text !== other.text && !differsByProbe(seed, [outcome, other]))
       yield ["a fault has the same result as alone", `got ${outcome.text}, alone ${other.text}`];
   }
+}
+
+function inOrder({ call, outcomes }: Case): readonly Outcome[] {
+  return call.hasEqualParts ? outcomes.toSorted((a, b) => a.text.localeCompare(b.text)) : outcomes;
 }
 
 /** A write's last attempt is only a probe if its endpoint is known to be down. Its error is then that of the probe. */

@@ -10,6 +10,8 @@ const CHUNKS = 3;
 const CHUNK_MS = 3;
 const CONTENDERS = [0, 1];
 const WORK_MS = 50;
+/** After its wait, a lock ends its last attempt, reads the holder, and undoes its writes. */
+const GIVE_UP_MS = 10_000;
 
 function sleep(client: GyreClient, delayMs: number): Promise<void> {
   return (client as GyreClient & { readonly time: ClientWorld }).time.sleep(delayMs);
@@ -78,10 +80,12 @@ const locks: Maker = () => ({
   namespace: "atomic",
   initial: ["missing"],
   isCrowd: true,
+  hasEqualParts: true,
   isLasting: true,
   // A lock that could not be released stays until its lease ends, so the key shows nothing.
   parts: CONTENDERS.map(() => ({ keys: [] })),
-  run: (client, [key], { namespace }) => {
+  run: (client, [key], { namespace, timeoutMs }) => {
+    const waitMs = timeoutMs && timeoutMs - GIVE_UP_MS;
     let holders = 0;
     const work = async (): Promise<string> => {
       if (++holders > 1) throw new Error("Two hold the lock");
@@ -89,7 +93,7 @@ const locks: Maker = () => ({
       holders--;
       return "done";
     };
-    return CONTENDERS.map(() => withLock(client, key.name, work, { namespace }));
+    return CONTENDERS.map(() => withLock(client, key.name, work, { namespace, waitMs }));
   },
 });
 

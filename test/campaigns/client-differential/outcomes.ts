@@ -1,5 +1,6 @@
 /** Turns what a call has reported, and what a key holds, into text that is the same in every way. */
 import { type BatchResult, GyreConnectionError, GyreError } from "../../../src/client/client.ts";
+import { LockTimeoutError } from "../../../src/client/coordination/lock.ts";
 import { DAY_SECONDS, FIXED_EXPIRY } from "./calls.ts";
 
 export interface Outcome {
@@ -37,6 +38,7 @@ export function ofError(error: unknown, endedMs: number): Outcome {
       endedMs,
     };
   }
+  if (error instanceof LockTimeoutError) return { kind: "failed", text: error.name, endedMs };
   if (!(error instanceof GyreError)) return { kind: "threw", text: String(error), endedMs };
   const { status, code, reason, value, indeterminate, contended, wrongAddress } = error;
   const text = show({ status, code, reason, value, indeterminate, contended, wrongAddress });

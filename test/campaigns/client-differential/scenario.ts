@@ -96,6 +96,8 @@ const CALLS = 20;
 const LASTING_CALLS = 2;
 /** So long that no call may blame it for having waited. */
 const AMPLE_TIMEOUT_MS = 60_000;
+/** A lock polls through a fault until its wait ends, and each poll costs the campaign real time. */
+const HOPELESS_TIMEOUT_MS = 15_000;
 const DEFAULT_TIMEOUT_MS = 10_000;
 
 export function scenarioOf(seed: number): Scenario {
@@ -145,6 +147,8 @@ export function scenarioOf(seed: number): Scenario {
 
 function lastingCalls(seed: number, trouble: Trouble, oneWayMs: number): PlannedCall[] {
   const pick = seededPick(-seed);
+  const neverEnds = trouble.kind === "node's 500" || trouble.kind === "all endpoints down";
+  const lastingMs = neverEnds ? HOPELESS_TIMEOUT_MS : AMPLE_TIMEOUT_MS;
   return Array.from({ length: LASTING_CALLS }, (_, index) => {
     const id = CALLS + index;
     const call = pick(LASTING)(pick, id);
@@ -156,7 +160,7 @@ function lastingCalls(seed: number, trouble: Trouble, oneWayMs: number): Planned
       inSession: false,
       isMarked: true,
       startMs: 0,
-      timeoutMs: call.isLasting ? AMPLE_TIMEOUT_MS : timeoutOf(trouble, pick),
+      timeoutMs: call.isLasting ? lastingMs : timeoutOf(trouble, pick),
       ...(isAborted && { abort: { afterMs: pick([0, 1, 2]) * oneWayMs, reason: pick(REASONS) } }),
     };
   });
