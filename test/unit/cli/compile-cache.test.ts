@@ -39,8 +39,10 @@ writeFileSync(
 /** Runs the command, which must succeed in silence. */
 function cacheOf(env: Record<string, string>): string | null {
   const node = join(ROOT, "node_modules/.bin/node");
-  const options = { env, cwd: folder, encoding: "utf8" } as const;
-  const { status, stdout, stderr } = spawnSync(node, ["bin/gyre.mjs"], options);
+  // Deno's spawnSync adds this process's variables to those of its option `env`.
+  const variables = Object.entries(env).map((entry) => entry.join("="));
+  const args = ["-i", ...variables, node, "bin/gyre.mjs"];
+  const { status, stdout, stderr } = spawnSync("env", args, { cwd: folder, encoding: "utf8" });
   expect([status, stderr]).toEqual([0, ""]);
   // Node adds a folder for its version.
   return stdout === "" ? null : dirname(stdout);
