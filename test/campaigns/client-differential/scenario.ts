@@ -96,8 +96,8 @@ const CALLS = 20;
 const LASTING_CALLS = 2;
 /** So long that no call may blame it for having waited. */
 const AMPLE_TIMEOUT_MS = 60_000;
-/** A lock polls through a fault until its wait ends, and each poll costs the campaign real time. */
-const HOPELESS_TIMEOUT_MS = 15_000;
+/** Under a fault that never ends, a lock then polls for its default wait of 30 s, which outlasts a lease. */
+const HOPELESS_TIMEOUT_MS = 40_000;
 const DEFAULT_TIMEOUT_MS = 10_000;
 
 export function scenarioOf(seed: number): Scenario {
