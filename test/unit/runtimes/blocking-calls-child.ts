@@ -8,6 +8,9 @@ import { listenHealth, SignsOfLife } from "../../../runtimes/http-server/listen-
 import { watchSupervisor } from "../../../runtimes/startup/supervisor-link.ts";
 import { systemDriver } from "../../support/sqlite-drivers.ts";
 
+/** Each fills a page. */
+const ROWS = 10_000;
+
 const ignore = (): void => undefined;
 const error = (event: string, fields?: object): void =>
   void writeSync(2, `${event} ${JSON.stringify(fields)}\n`);
@@ -20,12 +23,13 @@ const { url } = await listenHealth({
   silenceMaxMs: 1_000,
 });
 const database = (await systemDriver()).open(process.argv[2] ?? "");
-// With this cache, each lookup reads the file. An fsync would wait for the writes of other tests.
+// Each lookup must read the file. On Deno, a connection may use the page caches of Deno's own databases too, so a small
+// cache is not enough: the table has 40 MB. An fsync would wait for the writes of other tests.
 database.exec(`PRAGMA cache_size=2; PRAGMA synchronous=OFF; CREATE TABLE t (body BLOB);
-  WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 100)
+  WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ${ROWS})
   INSERT INTO t SELECT zeroblob(3000) FROM n`);
 writeSync(1, `${url}\n`);
 database
   .prepare(`WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1e9)
-    SELECT sum((SELECT length(body) FROM t WHERE rowid = i % 100 + 1)) FROM n`)
+    SELECT sum((SELECT length(body) FROM t WHERE rowid = i % ${ROWS} + 1)) FROM n`)
   .get();
