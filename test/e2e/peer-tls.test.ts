@@ -34,6 +34,11 @@ async function untilAllTakePart({ nodes }: ServeCluster): Promise<void> {
   }
 }
 
+/** By the event: a peer that stops right after a handshake causes a `peer-tls-failed` whose reason has the same word. */
+function refusalsOf({ output }: ServeNode): string[] {
+  return output.split("\n").filter((line) => line.includes('"event":"peer-tls-refused"'));
+}
+
 /** Applies each change with a rolling restart, while puts go to the other nodes. Every put must succeed. */
 async function rollUnderLoad(
   cluster: ServeCluster,
@@ -71,7 +76,7 @@ async function rollUnderLoad(
     for (const change of changes) {
       await change();
       await Promise.race([restartEach(), writing]);
-      for (const { output } of cluster.nodes) expect(output).not.toContain("peer-tls-refused");
+      expect(cluster.nodes.flatMap(refusalsOf)).toEqual([]);
     }
   } finally {
     isRunning = false;
