@@ -15,6 +15,7 @@ import type { LookupOptions, PeerTls, TlsAttempt } from "../tls/peer-tls.ts";
 import type { HostResolver } from "./host-resolver.ts";
 import type { Address } from "./peer-address.ts";
 import {
+  CLOSING_NOTICE,
   HEAD_BYTES_MAX,
   parseResponseHead,
   type ResponseHead,
@@ -102,6 +103,8 @@ export class OutgoingConnection {
   #attempt: TlsAttempt | undefined;
   #connected = false;
   #closed = false;
+  /** A listener sends only one. */
+  #hasClosingNotice = false;
   #pending: PendingRequest | null = null;
   #upgraded: UpgradedSocket | null = null;
   #head: ResponseHead | null = null;
@@ -297,6 +300,7 @@ export class OutgoingConnection {
       return;
     }
     if (this.#pending === null) {
+      // Usually CLOSING_NOTICE.
       this.close("the peer sent unsolicited data");
       return;
     }
@@ -312,11 +316,11 @@ export class OutgoingConnection {
     if (this.#head === null && !this.#takeHead()) return;
     const head = this.#head;
     if (head === null || this.#bytes < head.bodyBytes) return;
-    if (this.#bytes > head.bodyBytes && head.keepsConnection) {
+    const excessBytes = this.#bytes - head.bodyBytes;
+    if (excessBytes === 0 || !head.keepsConnection) this.#finish(this.#pending, head);
+    else if (excessBytes !== CLOSING_NOTICE.length)
       this.close("the peer sent more than it announced");
-      return;
-    }
-    this.#finish(this.#pending, head);
+    else this.#finish(this.#pending, { ...head, keepsConnection: false });
   }
 
   /** False while the head is incomplete, or when it is refused. */
@@ -330,6 +334,13 @@ export class OutgoingConnection {
       return false;
     }
     const head = parseResponseHead(received.toString("latin1", 0, end + 2));
+    const mayBeNotice = head === undefined && !this.#hasClosingNotice;
+    if (mayBeNotice && received.toString("latin1", 0, end + 4) === CLOSING_NOTICE) {
+      this.#hasClosingNotice = true;
+      this.#chunks = [received.subarray(end + 4)];
+      this.#bytes -= end + 4;
+      return this.#takeHead();
+    }
     if (head === undefined || head.bodyBytes > this.#pool.responseBytesMax) {
       this.close("the response is too large, or not from a Gyre peer");
       return false;

@@ -9,6 +9,11 @@ export const WANTS_TLS_HEADERS = "connection: upgrade\r\nupgrade: TLS/1.3, HTTP/
 /** In the request for a stream, and in the response that accepts it. */
 export const UPGRADE_HEADERS = "connection: upgrade\r\nupgrade: gyre-frames/1\r\n";
 export const SWITCHING_PROTOCOLS = 101;
+/**
+ * A listener that stops sends this interim response on each idle connection. An idle caller then closes the connection,
+ * and one whose request is on its way reads on. It says nothing about any request, so it needs no authentication.
+ */
+export const CLOSING_NOTICE = "HTTP/1.1 100 \r\n\r\n";
 /** A longer head ends its connection without being parsed. */
 export const HEAD_BYTES_MAX = 16_384;
 
@@ -45,7 +50,7 @@ export function parseHead(text: string, bodyBytesMax: number): RequestHead | num
   };
 }
 
-/** Peers never send obsolete line folding or other interim responses than 101, so neither is supported. */
+/** Peers send no obsolete line folding, and no interim responses but 101 and CLOSING_NOTICE. Others are not supported. */
 export interface ResponseHead {
   readonly status: number;
   readonly auth: string;

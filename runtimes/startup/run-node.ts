@@ -387,7 +387,7 @@ async function* listeners(
   if (channel !== undefined) yield { stop: () => channel.localChannel.beginStop() };
 }
 
-/** Peers must stop forwarding puts before their connections close: a put in transit then would be indeterminate. */
+/** Peers must stop forwarding puts before the listener closes, which resets the connections that it has not accepted. */
 async function announceStop(node: GyreNode): Promise<void> {
   if (await node.announceStop()) await sleep(PEERS_SETTLE_MS);
 }
