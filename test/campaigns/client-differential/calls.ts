@@ -49,8 +49,8 @@ export interface Call {
   readonly isIdempotent?: boolean;
   /** It makes several requests, each with a timeout of its own. */
   readonly hasSteps?: true;
-  /** A watch or a lock. It has its own timeouts, takes no part in a session, and is not aborted. */
-  readonly isLasting?: true;
+  /** Such a call has its own timeouts, takes no part in a session, and is not aborted. */
+  readonly lasting?: "watch" | "lock";
   /** Default: one, with all keys. */
   readonly parts?: readonly Part[];
   /** One promise for each part. */

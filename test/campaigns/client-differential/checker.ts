@@ -186,6 +186,9 @@ function differsByProbe({ scenario }: SeedRecord, outcomes: readonly Outcome[]):
 function isExcused({ scenario }: SeedRecord, each: Case, outcome: Outcome): boolean {
   const { trouble } = scenario;
   if (trouble.kind === "short timeouts") return hasRunOutOfTime(each, outcome);
+  // A watch has no deadline, so a rate limit uses up its retries.
+  if (each.call.lasting === "watch" && outcome.code === "rate_limited")
+    return each.requests.filter(({ status }) => status === 429).length > scenario.retries;
   // It has found no endpoint that responds to a probe, or no free connection.
   return trouble.kind === "all endpoints down" && each.requests.length === 0;
 }

@@ -56,7 +56,7 @@ const watch: Maker = (pick) => ({
   namespace: pick(["plain", "atomic"]),
   initial: [pick(["missing", "number", "replaced"])],
   isRead: true,
-  isLasting: true,
+  lasting: "watch",
   run: (client, [key], { namespace }) => {
     const untilSync = async (): Promise<string | undefined> => {
       let text: string | undefined;
@@ -81,7 +81,7 @@ const locks: Maker = () => ({
   initial: ["missing"],
   isCrowd: true,
   hasEqualParts: true,
-  isLasting: true,
+  lasting: "lock",
   // A lock that could not be released stays until its lease ends, so the key shows nothing.
   parts: CONTENDERS.map(() => ({ keys: [] })),
   run: (client, [key], { namespace, timeoutMs }) => {

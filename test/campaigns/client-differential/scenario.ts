@@ -148,11 +148,15 @@ export function scenarioOf(seed: number): Scenario {
 function lastingCalls(seed: number, trouble: Trouble, oneWayMs: number): PlannedCall[] {
   const pick = seededPick(-seed);
   const neverEnds = trouble.kind === "node's 500" || trouble.kind === "all endpoints down";
-  const lastingMs = neverEnds ? HOPELESS_TIMEOUT_MS : AMPLE_TIMEOUT_MS;
+  const lastingMs = {
+    lock: neverEnds ? HOPELESS_TIMEOUT_MS : AMPLE_TIMEOUT_MS,
+    // Each of its attempts has the client's timeout.
+    watch: AMPLE_TIMEOUT_MS,
+  };
   return Array.from({ length: LASTING_CALLS }, (_, index) => {
     const id = CALLS + index;
     const call = pick(LASTING)(pick, id);
-    const isAborted = trouble.kind === "aborts" && !call.isLasting;
+    const isAborted = trouble.kind === "aborts" && !call.lasting;
     return {
       ...call,
       id,
@@ -160,7 +164,7 @@ function lastingCalls(seed: number, trouble: Trouble, oneWayMs: number): Planned
       inSession: false,
       isMarked: true,
       startMs: 0,
-      timeoutMs: call.isLasting ? lastingMs : timeoutOf(trouble, pick),
+      timeoutMs: call.lasting ? lastingMs[call.lasting] : timeoutOf(trouble, pick),
       ...(isAborted && { abort: { afterMs: pick([0, 1, 2]) * oneWayMs, reason: pick(REASONS) } }),
     };
   });
