@@ -141,10 +141,12 @@ function simulatorSteps(size: Size): Step[] {
     {
       name: "client-differential",
       what: "the same calls of the client alone, waiting and in batches, while things fail",
-      minutes: 5,
+      minutes: 45,
       needs: [],
       sharesMachine: true,
-      runs: [campaign("seeds", `client-differential --seeds ${size(2_000, 2)}`)],
+      runs: size([1, 501, 1_001, 1_501], [1]).map((first) =>
+        campaign(`from-${first}`, `client-differential --first ${first} --seeds ${size(500, 2)}`),
+      ),
       figures: [passed("seeds")],
     },
     {
