@@ -38,7 +38,8 @@ export const isIn = (path, folders) =>
  * - `slow`: a unit test that `npm test` leaves to the rest of the gate.
  * - `disk`: a test in a folder of logic that uses real files.
  * - `edge`: an end-to-end test that needs workerd or edge-runtime.
- * - `alone`: an end-to-end test with real timeouts, which must not share the machine with other clusters.
+ * - `alone`: an end-to-end test that must not share the machine with other clusters. It has real timeouts, or keeps
+ *   all cores busy. Such a load lasts as long as the steps beside it, so together those tests take longer than in turn.
  *
  * @param {string} path
  * @param {"slow" | "disk" | "edge" | "alone"} tag

@@ -15,6 +15,8 @@ const TIMEOUT_MS = 120_000;
 const PAUSE_MS = 50;
 /** A client reads all accounts after this many of its transfers. */
 const TRANSFERS_PER_AUDIT = 4;
+/** `getTogether` needs a moment in which the keys do not change. On a busy machine the transfers may leave it none. */
+const AUDIT_OVERDUE_MS = 10_000;
 
 type Client = ReturnType<Library["createClient"]>;
 
@@ -26,6 +28,8 @@ export class UpgradeTransfers {
   readonly #balances = ACCOUNTS.map(() => 0);
   /** By client, how many of its transfers have committed. */
   readonly #commits: number[];
+  /** The clients begin no transfer while there are any. */
+  readonly #overdueAudits = new Set<Promise<unknown>>();
   readonly #running: Promise<unknown>;
   #isRunning = true;
 
@@ -95,6 +99,7 @@ export class UpgradeTransfers {
   async #work(client: Client, index: number, pauseMs: number): Promise<void> {
     try {
       for (let count = 1; this.#isRunning; count++) {
+        await Promise.allSettled(this.#overdueAudits);
         await this.#transfer(client);
         this.#commits[index] = count;
         if (count % TRANSFERS_PER_AUDIT === 0) await this.#audit(client);
@@ -120,7 +125,16 @@ export class UpgradeTransfers {
   }
 
   async #audit(client: Client): Promise<void> {
-    const balances = await balancesAt(client);
+    const reading = balancesAt(client);
+    const timer = setTimeout(() => this.#overdueAudits.add(reading), AUDIT_OVERDUE_MS);
+    const balances = await reading
+      .catch((cause: unknown) => {
+        throw new Error(`Cannot read all accounts: ${String(cause)}`, { cause });
+      })
+      .finally(() => {
+        clearTimeout(timer);
+        this.#overdueAudits.delete(reading);
+      });
     if (sumOf(balances) !== 0) this.#faults.push(`a read saw part of a transfer: ${balances}`);
   }
 }
