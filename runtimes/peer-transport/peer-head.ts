@@ -50,7 +50,7 @@ export function parseHead(text: string, bodyBytesMax: number): RequestHead | num
   };
 }
 
-/** Peers send no obsolete line folding, and no interim responses but 101 and CLOSING_NOTICE. Others are not supported. */
+/** Obsolete line folding is not supported, nor are interim responses other than 101 and CLOSING_NOTICE. */
 export interface ResponseHead {
   readonly status: number;
   readonly auth: string;

@@ -387,7 +387,7 @@ async function* listeners(
   if (channel !== undefined) yield { stop: () => channel.localChannel.beginStop() };
 }
 
-/** Peers must stop forwarding puts before the listener closes, which resets the connections that it has not accepted. */
+/** Peers must stop forwarding puts before the listener closes: that resets the connections in its backlog. */
 async function announceStop(node: GyreNode): Promise<void> {
   if (await node.announceStop()) await sleep(PEERS_SETTLE_MS);
 }

@@ -82,7 +82,16 @@ test.each([{}, { coalesce }, { connections: 2 }])(
       return Response.json({ results: ops.map(() => ({ status: 404 })) });
     };
     const client = createClient({ endpoints: [EU, US], world: { fetch }, ...more });
-    const set = spyOn(realTimers, "setTimeout");
+    // On a busy machine the timer of the queue may fire, and is then not cleared.
+    const fired = new Set<unknown>();
+    const noteFiring = (act: () => void, delayMs: number) => {
+      const timer = setTimeout(() => {
+        fired.add(timer);
+        act();
+      }, delayMs);
+      return timer;
+    };
+    const set = spyOn(realTimers, "setTimeout").mockImplementation(noteFiring as typeof setTimeout);
     const clear = spyOn(realTimers, "clearTimeout");
     const signals = spyOn(AbortSignal, "timeout");
     try {
@@ -90,7 +99,8 @@ test.each([{}, { coalesce }, { connections: 2 }])(
       const cleared = new Set<unknown>(clear.mock.calls.map(([timer]) => timer));
       const timers = set.mock.results.filter((_, i) => Number(set.mock.calls[i]?.[1]) > 1);
       expect(timers.length).toBeGreaterThan(0);
-      expect(timers.filter((timer) => !cleared.has(timer.value))).toHaveLength(0);
+      const ended = cleared.union(fired);
+      expect(timers.filter((timer) => !ended.has(timer.value))).toHaveLength(0);
       expect(signals).not.toHaveBeenCalled();
     } finally {
       for (const spy of [set, clear, signals]) spy.mockRestore();
