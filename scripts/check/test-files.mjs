@@ -39,7 +39,7 @@ export const isIn = (path, folders) =>
  * - `disk`: a test in a folder of logic that uses real files.
  * - `edge`: an end-to-end test that needs workerd or edge-runtime.
  * - `alone`: an end-to-end test that must not share the machine with other clusters. It has real timeouts, or keeps
- *   all cores busy. Such a load lasts as long as the steps beside it, so together those tests take longer than in turn.
+ *   all cores busy: side by side, such tests starve each other until they time out.
  *
  * @param {string} path
  * @param {"slow" | "disk" | "edge" | "alone"} tag
