@@ -317,10 +317,12 @@ export class OutgoingConnection {
     const head = this.#head;
     if (head === null || this.#bytes < head.bodyBytes) return;
     const excessBytes = this.#bytes - head.bodyBytes;
-    if (excessBytes === 0 || !head.keepsConnection) this.#finish(this.#pending, head);
-    else if (excessBytes !== CLOSING_NOTICE.length)
+    // The notice may come in one read with the response. Its length suffices as a test, since a MAC covers the body.
+    if (excessBytes === CLOSING_NOTICE.length)
+      this.#finish(this.#pending, { ...head, keepsConnection: false });
+    else if (excessBytes > 0 && head.keepsConnection)
       this.close("the peer sent more than it announced");
-    else this.#finish(this.#pending, { ...head, keepsConnection: false });
+    else this.#finish(this.#pending, head);
   }
 
   /** False while the head is incomplete, or when it is refused. */

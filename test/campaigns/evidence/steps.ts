@@ -422,7 +422,7 @@ function operationSteps(size: Size): Step[] {
       name: "applications",
       what: "default clients and all adapters beside rolling restarts: on Node and Bun, with --cores, during an upgrade, and with reaping",
       // Beside another run, a call can take longer than the 5 s that a stopping node gives it.
-      minutes: 26,
+      minutes: 21,
       needs: ["history"],
       runs: seeded(
         "applications",
