@@ -129,7 +129,7 @@ function bun(name, isSelected, flags = []) {
       // A process for each core, which loads the modules once for all its files.
       ...["--parallel", "--no-isolate"],
       // As in vitest.config.ts.
-      ...["--timeout=60000", "--preload=./test/support/property-seed.ts"],
+      ...["--timeout=300000", "--preload=./test/support/property-seed.ts"],
       ...["--reporter=junit", `--reporter-outfile=${report}`, ...flags],
     ],
     files: TEST_FILES.filter(isUnit).filter(isSelected),

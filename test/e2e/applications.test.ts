@@ -1,9 +1,7 @@
 /** A short run of `npm run campaign -- applications`. */
-import { expect, setDefaultTimeout, test } from "bun:test";
+import { expect, test } from "bun:test";
 import { runApplications } from "../campaigns/applications/run.ts";
 import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
-
-setDefaultTimeout(300_000);
 
 test("default clients and all adapters lose nothing, and no call fails, beside a rolling restart", async () => {
   const parts = await runApplications({

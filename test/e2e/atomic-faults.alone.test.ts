@@ -1,12 +1,10 @@
 /** The short form of `npm run campaign -- chaos-atomic`: the same workloads and checks on three nodes, without root. */
-import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, expect, test } from "bun:test";
 import { sleep } from "../campaigns/chaos/atomic/scene.ts";
 import { runTrial } from "../campaigns/chaos/atomic/trial.ts";
 import { Health } from "../campaigns/chaos/health.ts";
 import { until } from "../support/harness/requests.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
-
-setDefaultTimeout(240_000);
 
 const ADDS = 1_500;
 const cluster = new ServeCluster({ nodes: 3, regions: ["eu", "us", "ap"] });

@@ -1,5 +1,5 @@
 /** Backups and restores in a mount namespace like that of a systemd service. */
-import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -11,8 +11,6 @@ import { freePorts } from "../support/harness/ports.ts";
 import { askWhenReady } from "../support/harness/requests.ts";
 import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
 import { ServeNode } from "../support/harness/serve-node.ts";
-
-setDefaultTimeout(120_000);
 
 const PRIVATE = `systemd-private-${"0a".repeat(16)}-gyre.service-x7GhQ2/tmp`;
 const MOUNTS = `set -e

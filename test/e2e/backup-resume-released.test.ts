@@ -1,5 +1,5 @@
 /** A backup that one version has begun, and another resumes. */
-import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:http";
@@ -10,8 +10,6 @@ import { gyreCommand } from "../support/harness/dev-cluster.ts";
 import { RELEASE_0_4, takeReleased } from "../support/harness/released-program.ts";
 import { ask, askWhenReady } from "../support/harness/requests.ts";
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
-
-setDefaultTimeout(180_000);
 
 const KEYS = 3;
 const released = takeReleased(RELEASE_0_4);

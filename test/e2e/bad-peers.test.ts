@@ -1,6 +1,6 @@
 /** Unauthenticated and malformed requests to a real node's peer listener. */
 
-import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { randomBytes } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -20,8 +20,6 @@ import { ask, type ClusterView, jsonOf, until } from "../support/harness/request
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 import { ServeNode } from "../support/harness/serve-node.ts";
 import { rawHead, sendRaw } from "./support/raw-http.ts";
-
-setDefaultTimeout(120_000);
 
 const RESPONSE_MS = 20_000;
 const STRANGER = parseNodeId("5".repeat(32));

@@ -1,5 +1,5 @@
 /** The real command on each runtime, with a bucket that is behind a proxy, has a private authority, or is silent. */
-import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -15,8 +15,6 @@ import { gyreCommand, RUNTIMES } from "../support/harness/dev-cluster.ts";
 import { measureCommand } from "../support/harness/measured-command.ts";
 import { askWhenReady } from "../support/harness/requests.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
-
-setDefaultTimeout(120_000);
 
 const cluster = new ServeCluster({ nodes: 1, regions: ["a"], flags: ["--partitions", "16"] });
 const { directory } = cluster;

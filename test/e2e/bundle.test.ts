@@ -1,5 +1,5 @@
 /** The bundle that the package, the image and `npm start` run: its stack traces, and when it is built again. */
-import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import {
   appendFileSync,
@@ -17,8 +17,6 @@ import { join, resolve } from "node:path";
 import { writeEmbeddedScript, writeEntryPoints } from "../../scripts/build/bundle.mjs";
 import { RUNTIMES } from "../support/harness/dev-cluster.ts";
 import { freePorts } from "../support/harness/ports.ts";
-
-setDefaultTimeout(180_000);
 
 const ROOT = resolve(import.meta.dirname, "../..");
 /** A URL and a regular expression each write this name in their own way. */

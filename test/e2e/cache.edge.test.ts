@@ -1,5 +1,5 @@
 /** Fifty callers of one missing cache key, in five processes or five isolates of workerd, at three nodes. */
-import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, expect, test } from "bun:test";
 import { join } from "node:path";
 import { buildSync } from "esbuild";
 import { createClient } from "../../src/client/client.ts";
@@ -15,8 +15,6 @@ import {
   PROCESSES,
   REQUESTS_EACH_MAX,
 } from "./support/cache-callers.ts";
-
-setDefaultTimeout(180_000);
 
 const NODES = 3;
 const WORKER = `import { call, takeCounts } from "./support/cache-callers.ts";

@@ -1,11 +1,9 @@
 /** Short runs of the storage campaigns; `npm run campaign -- power` and `npm run campaign -- corrupt` are the long ones. */
-import { describe, expect, setDefaultTimeout, test } from "bun:test";
+import { describe, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { corruptions } from "../campaigns/corruptions.ts";
 import { powerCuts } from "../campaigns/power-cuts.ts";
 import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
-
-setDefaultTimeout(240_000);
 
 const HAS_COMPILER = spawnSync("cc", ["--version"]).status === 0;
 

@@ -1,10 +1,8 @@
 /** A killed node catches up by anti-entropy alone, without fallbacks or read repair. */
-import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, expect, test } from "bun:test";
 import { ask, type ClusterView, jsonOf, parallel, until } from "../support/harness/requests.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
 import type { ServeNode } from "../support/harness/serve-node.ts";
-
-setDefaultTimeout(240_000);
 
 const CLIENTS = 16;
 const KEYS = Array.from({ length: 400 }, (_, index) => `key-${index}`);

@@ -1,5 +1,5 @@
 /** Bursts of calls, from a process with 1,024 open files, on real nodes. */
-import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, expect, test } from "bun:test";
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { createClient } from "../../src/client/client.ts";
@@ -7,8 +7,6 @@ import { commandOf, RUNTIMES, type Runtime } from "../support/harness/dev-cluste
 import { nodesOfClientSuite } from "../support/harness/released-program.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
 import type { Burst, BurstReport } from "./support/burst-child.ts";
-
-setDefaultTimeout(120_000);
 
 const CHILD = `${import.meta.dirname}/support/burst-child.ts`;
 

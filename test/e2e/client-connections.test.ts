@@ -1,5 +1,5 @@
 /** What the client does with the connections of each runtime, against scripted servers on real sockets. */
-import { afterAll, afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, afterEach, describe, expect, test } from "bun:test";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -14,8 +14,6 @@ import { ensureHttpLibraries } from "../../scripts/packages/ensure.mjs";
 import { makeAuthority, makeCertificate } from "../support/certificates.ts";
 import { commandOf, type Runtime } from "../support/harness/dev-cluster.ts";
 import { until } from "../support/harness/requests.ts";
-
-setDefaultTimeout(60_000);
 
 await ensureHttpLibraries();
 const folder = mkdtempSync(join(tmpdir(), "gyre-connections-"));

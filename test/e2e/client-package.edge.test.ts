@@ -1,5 +1,5 @@
 /** Packs gyre-client and installs its tarball: alone, and beside gyre, as in an application's tests. */
-import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { execFile } from "node:child_process";
 import {
   cpSync,
@@ -20,8 +20,6 @@ import { startWorker } from "../support/harness/workerd.ts";
 import { testCertificate } from "../support/https.ts";
 import { APPLICATION, TYPED, WITH_TEST_STORE, WORKER, WORKS } from "./client-package/programs.ts";
 import { CLIENT_TARBALL } from "./support/released-files.ts";
-
-setDefaultTimeout(180_000);
 
 const ROOT = resolve(import.meta.dirname, "../..");
 /** A runtime, and the extension of its program. Without `require(esm)`, Node loads the CommonJS build, as Jest does. */
@@ -67,7 +65,7 @@ beforeAll(async () => {
   );
   writeInBothFormats(join(both, "test"), WITH_TEST_STORE);
   store = await createTestStore({ namespaces: { exact: { kind: "atomic" } } });
-}, 300_000);
+});
 
 afterAll(async () => {
   await store?.close();

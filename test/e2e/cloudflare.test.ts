@@ -1,12 +1,10 @@
 /** What Cloudflare's protocols need of real nodes. test/campaigns/conformance runs the real clients. */
-import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, expect, test } from "bun:test";
 import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { gyreCommand } from "../support/harness/dev-cluster.ts";
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
-
-setDefaultTimeout(300_000);
 
 const API = "/client/v4/accounts/any/storage/kv/namespaces";
 const SETUP = { regions: ["eu"], flags: ["--partitions", "64", "--request-timeout-ms", "30000"] };

@@ -1,9 +1,7 @@
 /** A short form of `npm run campaign -- backup`. */
-import { expect, setDefaultTimeout, test } from "bun:test";
+import { expect, test } from "bun:test";
 import { backUpAndRestore } from "../campaigns/cluster-backup.ts";
 import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
-
-setDefaultTimeout(240_000);
 
 test("six nodes are backed up under load during a rebalance, and restored onto one and onto three", async () => {
   const { compared, faults } = await backUpAndRestore({

@@ -1,5 +1,5 @@
 /** Connection handling on each runtime, with pooled, proxied, slow and disconnected clients. */
-import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { Agent, request } from "node:http";
 import { connect } from "node:net";
@@ -9,8 +9,6 @@ import { gyreCommand, RUNTIMES } from "../support/harness/dev-cluster.ts";
 import { freePorts } from "../support/harness/ports.ts";
 import { ServeNode } from "../support/harness/serve-node.ts";
 import { rawHead, sendRaw } from "./support/raw-http.ts";
-
-setDefaultTimeout(120_000);
 
 const KV = "/v1/kv/default";
 const MIB = 1 << 20;

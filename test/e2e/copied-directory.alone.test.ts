@@ -1,10 +1,8 @@
 /** A node whose data directory was rolled back to an older copy detects that before it reuses a dot. */
-import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, expect, test } from "bun:test";
 import { cpSync, renameSync } from "node:fs";
 import { ask, parallel, until } from "../support/harness/requests.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
-
-setDefaultTimeout(240_000);
 
 const SET_BACK = 2;
 const KEYS = Array.from({ length: 40 }, (_, index) => `key-${index}`);

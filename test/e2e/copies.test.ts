@@ -1,12 +1,10 @@
 /** Changes the replication factor from 2 to 3, then to 2 within one region, under load. */
-import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, expect, test } from "bun:test";
 import { checkRows } from "../campaigns/chaos/checkers/convergence.ts";
 import { ask, jsonOf, until } from "../support/harness/requests.ts";
 import { ResizeLoad } from "../support/harness/resize-load.ts";
 import { idOf, orderRing, ownersAt, untilSettled } from "../support/harness/ring-orders.ts";
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
-
-setDefaultTimeout(240_000);
 
 const NODES = 4;
 const KEYS = 500;

@@ -1,5 +1,5 @@
 /** What only real processes show of `gyre serve --cores`. test/unit/machine/supervisor/ has the supervisor's decisions. */
-import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,8 +11,6 @@ import { until } from "../support/harness/requests.ts";
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 import { ServeNode } from "../support/harness/serve-node.ts";
 import { expectRangeCalls } from "./support/range-calls.ts";
-
-setDefaultTimeout(120_000);
 
 const directory = mkdtempSync(join(tmpdir(), "gyre-cores-"));
 const started: ServeNode[] = [];

@@ -1,6 +1,6 @@
 /** `gyre dev` as a user runs it: real processes that are killed, restarted and stopped. */
 
-import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -9,8 +9,6 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { freeDevPort, gyreCommand, isAlive } from "../support/harness/dev-cluster.ts";
 import { gyreStatus } from "../support/harness/requests.ts";
-
-setDefaultTimeout(180_000);
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 

@@ -1,5 +1,5 @@
 /** `gyre doctor`, `gyre status` and the health metrics on real processes, of this version and of a released one. */
-import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -15,8 +15,6 @@ import {
   type ServeClusterOptions,
 } from "../support/harness/serve-cluster.ts";
 import { PREVIOUS_RELEASE } from "../support/harness/versions.ts";
-
-setDefaultTimeout(240_000);
 
 const released = takeReleased();
 afterAll(() => released?.remove());

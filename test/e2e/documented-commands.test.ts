@@ -1,5 +1,5 @@
 /** The examples of docs/reference/cli.md and of `--help`, typed into a shell as they stand there, at a cluster of `gyre dev`. */
-import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { chownSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -13,8 +13,6 @@ import { freePorts } from "../support/harness/ports.ts";
 import { ask, type ClusterView, jsonOf, until } from "../support/harness/requests.ts";
 import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
 import { type Example, examplesOf, patternOf } from "./support/examples.ts";
-
-setDefaultTimeout(180_000);
 
 const DOCUMENT = readFileSync(new URL("../../docs/reference/cli.md", import.meta.url), "utf8");
 const RUNS_UNTIL_STOPPED = /^gyre (?:serve|dev|watch(?!.*--until-synced))\b/;

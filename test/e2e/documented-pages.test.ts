@@ -2,7 +2,7 @@
  * Runs the examples of every page against a `gyre dev` cluster, in one shell per page. stubs.ts lists the programs
  * that are stubbed. docs/reference/cli.md also shows command output, which documented-commands.test.ts compares.
  */
-import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import {
   existsSync,
@@ -22,8 +22,6 @@ import { ON_MACHINES } from "../support/harness/production-page.ts";
 import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
 import { examplesOf } from "./support/examples.ts";
 import { faultsOf, installStubs } from "./support/stubs.ts";
-
-setDefaultTimeout(180_000);
 
 const ROOT = resolve(import.meta.dirname, "../..");
 const PINNED = join(ROOT, "node_modules/.bin");

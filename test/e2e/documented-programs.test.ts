@@ -1,5 +1,5 @@
 /** Runs the programs of the guides in docs/guides/ against a real node. */
-import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
@@ -14,8 +14,6 @@ import { ENTRY_POINTS } from "../support/entry-points.ts";
 import { freePorts } from "../support/harness/ports.ts";
 import { until } from "../support/harness/requests.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
-
-setDefaultTimeout(120_000);
 
 const ROOT = resolve(import.meta.dirname, "../..");
 const PINNED = join(ROOT, "node_modules/.bin");

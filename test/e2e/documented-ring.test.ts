@@ -1,5 +1,5 @@
 /** The examples of docs/operations/rebalancing.md, typed one after another at a cluster that grows and shrinks by them. */
-import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, expect, test } from "bun:test";
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -10,8 +10,6 @@ import { freeDevPort } from "../support/harness/dev-cluster.ts";
 import { installGyre } from "../support/harness/installed-gyre.ts";
 import { ask, until } from "../support/harness/requests.ts";
 import { type Example, examplesOf, patternOf } from "./support/examples.ts";
-
-setDefaultTimeout(180_000);
 
 const PAGE = readFileSync(new URL("../../docs/operations/rebalancing.md", import.meta.url), "utf8");
 const KEYS = 300;

@@ -67,4 +67,4 @@ test("value files, a deleted namespace, atomic values and intents are erased", a
     await node.stop();
     rmSync(root, { recursive: true, force: true });
   }
-}, 240_000);
+});

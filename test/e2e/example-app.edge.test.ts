@@ -2,7 +2,7 @@
  * Runs docs/examples/app/ on Node, Deno and Bun, and in workerd, against three nodes that serve HTTPS. The guides'
  * commands set it up, so it has the namespaces and the token that a reader's would have. package.test.ts runs its own tests.
  */
-import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, expect, test } from "bun:test";
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { globSync, mkdirSync, readFileSync } from "node:fs";
@@ -17,8 +17,6 @@ import { ask, askWhenReady, until } from "../support/harness/requests.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
 import { CF_HEADER, startWorker, type Worker } from "../support/harness/workerd.ts";
 import { testCertificate } from "../support/https.ts";
-
-setDefaultTimeout(180_000);
 
 const ROOT = resolve(import.meta.dirname, "../..");
 const WRANGLER = JSON.parse(readFileSync(join(EXAMPLE, "wrangler.json"), "utf8"));
@@ -127,7 +125,7 @@ beforeAll(async () => {
   // The usage counters begin at 0 each midnight, UTC.
   const hasTime = () => (DAY_MS - (Date.now() % DAY_MS) > 120_000 ? true : undefined);
   await until("the next day", hasTime, 150_000);
-}, 300_000);
+});
 
 afterAll(async () => {
   await Promise.all(workers.map((each) => each.stop()));

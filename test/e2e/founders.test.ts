@@ -1,5 +1,5 @@
 /** Real processes on Node and Bun, all started with the same options. */
-import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -9,8 +9,6 @@ import { gyreCommand, type Runtime } from "../support/harness/dev-cluster.ts";
 import { freePorts } from "../support/harness/ports.ts";
 import { ask, type ClusterView, jsonOf, until } from "../support/harness/requests.ts";
 import { ServeNode } from "../support/harness/serve-node.ts";
-
-setDefaultTimeout(120_000);
 
 const directory = mkdtempSync(join(tmpdir(), "gyre-e2e-"));
 const secretFile = join(directory, "cluster-secret");

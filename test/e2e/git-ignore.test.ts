@@ -1,5 +1,5 @@
 /** What git sees of a data directory or a backup that is inside a project, and holds a file of the project too. */
-import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
+import { afterEach, beforeEach, expect, test } from "bun:test";
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -9,8 +9,6 @@ import { freePortRange } from "../support/harness/ports.ts";
 import { ask } from "../support/harness/requests.ts";
 import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
 import { ServeNode } from "../support/harness/serve-node.ts";
-
-setDefaultTimeout(120_000);
 
 let project: string;
 

@@ -2,7 +2,7 @@
  * SIGHUP comes from a closed terminal or from log rotation. It used to kill a node, which systemd treats as a clean
  * exit.
  */
-import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, describe, expect, test } from "bun:test";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -14,8 +14,6 @@ import { freeDevPort, gyreCommand, isAlive, RUNTIMES } from "../support/harness/
 import { freePorts } from "../support/harness/ports.ts";
 import { until } from "../support/harness/requests.ts";
 import { ServeNode } from "../support/harness/serve-node.ts";
-
-setDefaultTimeout(120_000);
 
 const directory = mkdtempSync(join(tmpdir(), "gyre-hangup-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));

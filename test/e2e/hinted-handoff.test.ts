@@ -1,5 +1,5 @@
 /** Sloppy quorum and hinted handoff on real processes: writes survive dead regions and later reach their owners. */
-import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { hintsAt, ownHints, viewOf } from "../support/harness/hints-kept.ts";
 import {
   ask,
@@ -11,8 +11,6 @@ import {
 } from "../support/harness/requests.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
 import type { ServeNode } from "../support/harness/serve-node.ts";
-
-setDefaultTimeout(240_000);
 
 const KEYS = 40;
 const CLIENTS = 8;

@@ -1,6 +1,6 @@
 /** A real node whose fsync hangs until the test ends it. Every response here proves that the event loop ran meanwhile. */
 
-import { expect, setDefaultTimeout, test } from "bun:test";
+import { expect, test } from "bun:test";
 import { execFileSync, spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -9,8 +9,6 @@ import { gyreCommand } from "../support/harness/dev-cluster.ts";
 import { buildShim, hangFsync, shimEnvironment } from "../support/harness/power-files.ts";
 import { ask, askWhenReady, jsonOf, type Reply, until } from "../support/harness/requests.ts";
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
-
-setDefaultTimeout(120_000);
 
 const HAS_COMPILER = spawnSync("cc", ["--version"]).status === 0;
 

@@ -1,9 +1,7 @@
 /** A short run of kill-loop.ts; `npm run campaign -- kill` is the long one. */
-import { describe, expect, setDefaultTimeout, test } from "bun:test";
+import { describe, expect, test } from "bun:test";
 import { killLoop } from "../campaigns/kill-loop.ts";
 import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
-
-setDefaultTimeout(180_000);
 
 const ROUNDS = 3;
 

@@ -1,5 +1,5 @@
 /** Runs the pods of deploy/kubernetes.yaml as local processes, with local ports in place of pod names. */
-import { expect, setDefaultTimeout, test } from "bun:test";
+import { expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -11,8 +11,6 @@ import { admitNewcomer } from "../support/harness/ring-orders.ts";
 import type { ServeNode } from "../support/harness/serve-node.ts";
 import { type Pod, planPods } from "../unit/deploy/kubernetes-pods.ts";
 import { expectRejoin } from "./support/rejoin.ts";
-
-setDefaultTimeout(300_000);
 
 /** Returns what the command has printed. */
 function gyre(...words: string[]): string {

@@ -1,5 +1,5 @@
 /** Large values in backups, restored directories and manual copies. */
-import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, expect, test } from "bun:test";
 import { execFile } from "node:child_process";
 import { createHash } from "node:crypto";
 import { cpSync, readdirSync, rmSync } from "node:fs";
@@ -10,8 +10,6 @@ import { freePorts } from "../support/harness/ports.ts";
 import { ask, jsonOf, until } from "../support/harness/requests.ts";
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 import { ServeNode } from "../support/harness/serve-node.ts";
-
-setDefaultTimeout(240_000);
 
 const KEYS = Array.from({ length: 8 }, (_, index) => `large-${index}`);
 const BYTES = 3_000_000;

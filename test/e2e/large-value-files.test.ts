@@ -1,5 +1,5 @@
 /** Large values on real disks: migration from 0.1.0, and kill -9 during uploads. */
-import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -9,8 +9,6 @@ import { takeReleased } from "../support/harness/released-program.ts";
 import { ask, until } from "../support/harness/requests.ts";
 import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
 import { ServeNode } from "../support/harness/serve-node.ts";
-
-setDefaultTimeout(240_000);
 
 const READY_MS = 60_000;
 const LONG = Buffer.from(Uint8Array.from({ length: 3_000_000 }, (_, i) => (i * i) >>> 8));

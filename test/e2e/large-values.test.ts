@@ -1,5 +1,5 @@
 /** Large values on real processes: a kill during uploads, range reads, slow readers, and file cleanup. */
-import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { createHash, randomBytes } from "node:crypto";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { get, type IncomingMessage, request } from "node:http";
@@ -7,8 +7,6 @@ import { join } from "node:path";
 import { ask, parallel, until } from "../support/harness/requests.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
 import type { ServeNode } from "../support/harness/serve-node.ts";
-
-setDefaultTimeout(240_000);
 
 const MIB = 1 << 20;
 /** The maximum size, and smaller sizes that are still stored in files. */

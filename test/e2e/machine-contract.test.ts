@@ -1,13 +1,5 @@
 /** The contracts of a single node's HTTP API, against the shared address of a real machine with two cores. */
-import {
-  afterAll,
-  afterEach,
-  beforeAll,
-  describe,
-  expect,
-  setDefaultTimeout,
-  test,
-} from "bun:test";
+import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
 import process from "node:process";
 import { build } from "esbuild";
@@ -29,8 +21,6 @@ import { STREAM_CASES } from "./client-suite/stream-cases.ts";
 import { TRANSACTION_CASES } from "./client-suite/transaction-cases.ts";
 import { WATCH_CASES } from "./client-suite/watch-cases.ts";
 import { badInputContract } from "./support/bad-input.contract.ts";
-
-setDefaultTimeout(120_000);
 
 /** Of the transport's own headers, which a node in the same process does not send. */
 const HOP_HEADERS = ["connection", "date", "keep-alive", "transfer-encoding"];

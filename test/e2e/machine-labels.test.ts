@@ -1,11 +1,9 @@
 /** A running cluster gets its machine labels, under load. */
-import { expect, setDefaultTimeout, test } from "bun:test";
+import { expect, test } from "bun:test";
 import { gyreCommand } from "../support/harness/dev-cluster.ts";
 import { ask } from "../support/harness/requests.ts";
 import { idOf, orderRing, ownersAt, untilSettled } from "../support/harness/ring-orders.ts";
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
-
-setDefaultTimeout(240_000);
 
 const MACHINES = ["a", "a", "b", "c"];
 

@@ -1,5 +1,5 @@
 /** Two disks of three are lost at once: the runbook's steps in "Half of the voters, or more". */
-import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, expect, test } from "bun:test";
 import { execFile } from "node:child_process";
 import { renameSync } from "node:fs";
 import { join } from "node:path";
@@ -7,8 +7,6 @@ import { promisify } from "node:util";
 import { gyreCommand } from "../support/harness/dev-cluster.ts";
 import { ask, jsonOf, parallel, until } from "../support/harness/requests.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
-
-setDefaultTimeout(240_000);
 
 const ALL = [0, 1, 2];
 const LOST = [1, 2];

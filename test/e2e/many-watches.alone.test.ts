@@ -1,5 +1,5 @@
 /** Bun limits the requests of a process, and each watch holds one. On a real node. */
-import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, expect, test } from "bun:test";
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { createClient } from "../../src/client/client.ts";
@@ -10,8 +10,6 @@ import type { WatchesReport } from "./support/many-watches-child.ts";
 const CHILD = `${import.meta.dirname}/support/many-watches-child.ts`;
 const VARIABLE = "BUN_CONFIG_MAX_HTTP_REQUESTS";
 const CHILD_TIMEOUT_MS = 150_000;
-
-setDefaultTimeout(CHILD_TIMEOUT_MS + 30_000);
 
 let cluster: ServeCluster;
 

@@ -87,7 +87,7 @@ describe("a cluster of Node, Bun, Deno and both executables", () => {
         expect(Buffer.from(await got.arrayBuffer()).equals(value)).toBe(true);
       }
     }
-  }, 30_000);
+  });
 
   test("reads every node's large value at every node", async () => {
     const values = new Map(nodes.map((node) => [node, randomBytes(LARGE_BYTES)]));
@@ -107,7 +107,7 @@ describe("a cluster of Node, Bun, Deno and both executables", () => {
         expect(Buffer.from(await got.arrayBuffer()).equals(value)).toBe(true);
       }
     }
-  }, 60_000);
+  });
 
   test("overwrites a value at another node, given its context, and leaves no sibling", async () => {
     for (const [index, writer] of nodes.entries()) {
@@ -126,7 +126,7 @@ describe("a cluster of Node, Bun, Deno and both executables", () => {
       const got = await fetch(address(writer, writer));
       expect([await got.text(), got.headers.get("gyre-siblings")]).toEqual(["second", "1"]);
     }
-  }, 30_000);
+  });
 
   test("lists the same keys at every node", async () => {
     const expected = nodes.map((node) => `from/${node.name}`).toSorted();
@@ -135,7 +135,7 @@ describe("a cluster of Node, Bun, Deno and both executables", () => {
       const { keys } = (await listed.json()) as { keys: { name: string }[] };
       expect([node.name, keys.map((key) => key.name)]).toEqual([node.name, expected]);
     }
-  }, 30_000);
+  });
 
   test("shows five nodes up at every node", async () => {
     for (const node of nodes) {
@@ -146,12 +146,12 @@ describe("a cluster of Node, Bun, Deno and both executables", () => {
         ["up", "up", "up", "up", "up"],
       ]);
     }
-  }, 30_000);
+  });
 
   test("stops cleanly on SIGTERM, with exit code 0 and no lock file", async () => {
     const codes = await Promise.all(nodes.map(async (node) => [node.name, await node.stop()]));
     expect(codes).toEqual(nodes.map((node) => [node.name, 0]));
     const locks = nodes.filter((node) => existsSync(join(directory, node.name, "lock")));
     expect(locks.map((node) => node.name)).toEqual([]);
-  }, 60_000);
+  });
 });

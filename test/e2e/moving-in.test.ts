@@ -1,14 +1,5 @@
 /** Runs the steps of docs/guides/moving-in/ against real sources and a real node, and compares what is stored. */
-import {
-  afterAll,
-  afterEach,
-  beforeAll,
-  beforeEach,
-  describe,
-  expect,
-  setDefaultTimeout,
-  test,
-} from "bun:test";
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "bun:test";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, readdirSync, readFileSync } from "node:fs";
@@ -29,8 +20,6 @@ import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
 import { systemDriver, temporaryDirectory } from "../support/sqlite-drivers.ts";
 import { API_TOKEN, startWorkersKv } from "../support/workers-kv-server.ts";
 import { DENO_CASES, writeDenoKv } from "./support/deno-database.ts";
-
-setDefaultTimeout(180_000);
 
 const GUIDES = resolve(import.meta.dirname, "../../docs/guides/moving-in");
 const directory = temporaryDirectory();

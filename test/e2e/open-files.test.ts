@@ -1,13 +1,11 @@
 /** A node with a low limit on open files, and more connections than that. */
-import { expect, setDefaultTimeout, test } from "bun:test";
+import { expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { Agent, request } from "node:http";
 import { connect, type Socket } from "node:net";
 import { commandOf, gyreCommand } from "../support/harness/dev-cluster.ts";
 import { until } from "../support/harness/requests.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
-
-setDefaultTimeout(120_000);
 
 const FILES_MAX = 160;
 const LARGE = Buffer.alloc(1 << 20, "v");

@@ -1,8 +1,6 @@
 /** A short form of `npm run campaign -- partition-keys`. */
-import { expect, setDefaultTimeout, test } from "bun:test";
+import { expect, test } from "bun:test";
 import { tryLargePartitionKey } from "../campaigns/partition-keys.ts";
-
-setDefaultTimeout(240_000);
 
 test("a partition key survives a missed write, a rebalance, a backup, verify and two restores", async () => {
   // It starts over a dozen processes, and Bun starts them fastest.

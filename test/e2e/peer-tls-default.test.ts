@@ -1,10 +1,8 @@
 /** The default of TLS between real nodes. The campaign `peer-tls` adds the upgrade, load and a capture. */
-import { expect, setDefaultTimeout, test } from "bun:test";
+import { expect, test } from "bun:test";
 import { gyreCommand, type Runtime } from "../support/harness/dev-cluster.ts";
 import { until } from "../support/harness/requests.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
-
-setDefaultTimeout(120_000);
 
 test("a node on Deno needs --peer-tls off, and plaintext ends for good once it has TLS", async () => {
   let second: [Runtime, ...string[]] = ["deno", "GYRE_PEER_TLS=off"];

@@ -1,5 +1,5 @@
 /** TLS between real nodes: each switch and a rotation under write load, a wrong secret and a wrong authority. */
-import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, expect, test } from "bun:test";
 import { X509Certificate } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { createNode, type EmbeddedNode } from "../../runtimes/embedded.ts";
@@ -12,8 +12,6 @@ import { takeReleased } from "../support/harness/released-program.ts";
 import { until } from "../support/harness/requests.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
 import type { ServeNode } from "../support/harness/serve-node.ts";
-
-setDefaultTimeout(300_000);
 
 const RUNTIMES = ["node", "bun", "node"] as const;
 const REGIONS = ["eu", "us", "ap"];

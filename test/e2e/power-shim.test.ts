@@ -1,5 +1,5 @@
 /** The harness of the power cuts knows files by their inode numbers, which the file system reuses. */
-import { expect, setDefaultTimeout, test } from "bun:test";
+import { expect, test } from "bun:test";
 import { execFileSync, spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -7,8 +7,6 @@ import { join } from "node:path";
 import process from "node:process";
 import { gyreCommand } from "../support/harness/dev-cluster.ts";
 import { buildShim } from "../support/harness/power-files.ts";
-
-setDefaultTimeout(60_000);
 
 const HAS_COMPILER = spawnSync("cc", ["--version"]).status === 0;
 

@@ -2,7 +2,7 @@
  * When npm makes the script `prepare` build. The real npm runs the real script in a small repository, whose compiler
  * and bundler only write a file. package.test.ts tests what the real ones produce.
  */
-import { afterEach, beforeEach, expect, setDefaultTimeout, test } from "bun:test";
+import { afterEach, beforeEach, expect, test } from "bun:test";
 import { execFileSync } from "node:child_process";
 import {
   cpSync,
@@ -16,8 +16,6 @@ import {
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-
-setDefaultTimeout(300_000);
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const SCRIPTS = ["package.mjs", "package-stamp.mjs", "bundled-components.mjs"];

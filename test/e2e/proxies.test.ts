@@ -1,5 +1,5 @@
 /** Runs the nginx and Caddy examples of deploy/ in front of a real node. */
-import { afterAll, afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, afterEach, describe, expect, test } from "bun:test";
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type IncomingMessage } from "node:http";
@@ -21,8 +21,6 @@ import { freePorts } from "../support/harness/ports.ts";
 import { until } from "../support/harness/requests.ts";
 import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
 import { ServeNode } from "../support/harness/serve-node.ts";
-
-setDefaultTimeout(180_000);
 
 const DEPLOY = resolve(import.meta.dirname, "../../deploy");
 const NAME = "gyre.example";

@@ -1,5 +1,5 @@
 /** `gyre verify --repair` and `gyre quarantine` on a machine with `--cores`, beside a node that has its other copies. */
-import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, expect, test } from "bun:test";
 import { execFile } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -14,8 +14,6 @@ import { createTestHasher } from "../support/hasher.ts";
 import { holding, keyIn, quarantine } from "../support/quarantined-rows.ts";
 import { systemDriver } from "../support/sqlite-drivers.ts";
 import { storeOver } from "../support/store-bench.ts";
-
-setDefaultTimeout(180_000);
 
 const directory = mkdtempSync(join(tmpdir(), "gyre-quarantine-"));
 const started: ServeNode[] = [];

@@ -1,5 +1,5 @@
 /** `/readyz` of a node that serves clients but has not joined the cluster that it was configured to join. */
-import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, expect, test } from "bun:test";
 import { randomBytes } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,8 +8,6 @@ import { freePorts } from "../support/harness/ports.ts";
 import { ask, jsonOf, until } from "../support/harness/requests.ts";
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 import { ServeNode } from "../support/harness/serve-node.ts";
-
-setDefaultTimeout(240_000);
 
 const cluster = new ServeCluster({ nodes: 2, regions: ["eu"] });
 const others: ServeNode[] = [];

@@ -1,5 +1,5 @@
 /** Three replicas in three regions, with one region down: quorum requests succeed, and `all` fails in time. */
-import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import {
   ask,
   gyreStatus,
@@ -12,8 +12,6 @@ import {
 } from "../support/harness/requests.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
 import type { ServeNode } from "../support/harness/serve-node.ts";
-
-setDefaultTimeout(240_000);
 
 const KEYS = 60;
 const CLIENTS = 16;

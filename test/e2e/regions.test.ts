@@ -106,7 +106,7 @@ describe("the three regions without containers", () => {
     rmSync(join(directory, first.name), { recursive: true });
     returned = new ServeNode(first.name, first.url, gyreCommand("node"), [], first.environment);
     await expectRejoin(returned, readToken(), 6, "kept", "value");
-  }, 300_000);
+  });
 
   test(
     "keep serving when one region is killed",

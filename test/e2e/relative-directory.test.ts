@@ -1,5 +1,5 @@
 /** Regression: `gyre backup` printed a path relative to the node's working directory. */
-import { expect, setDefaultTimeout, test } from "bun:test";
+import { expect, test } from "bun:test";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
@@ -9,8 +9,6 @@ import { freePorts } from "../support/harness/ports.ts";
 import { ask, jsonOf } from "../support/harness/requests.ts";
 import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
 import { ServeNode } from "../support/harness/serve-node.ts";
-
-setDefaultTimeout(120_000);
 
 test("a node with a relative data directory reports absolute backup paths", async () => {
   const directory = mkdtempSync(join(tmpdir(), "gyre-relative-"));

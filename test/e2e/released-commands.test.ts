@@ -1,13 +1,11 @@
 /** The command line of the previous release against today's cluster, as on an operator's machine that is upgraded last. */
-import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, expect, test } from "bun:test";
 import { execFile } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { takeReleased } from "../support/harness/released-program.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
 import { PREVIOUS_RELEASE } from "../support/harness/versions.ts";
-
-setDefaultTimeout(120_000);
 
 const cluster = new ServeCluster({
   nodes: 3,

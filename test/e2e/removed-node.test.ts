@@ -1,9 +1,7 @@
-import { expect, setDefaultTimeout, test } from "bun:test";
+import { expect, test } from "bun:test";
 import { ask } from "../support/harness/requests.ts";
 import { admitNewcomer, idOf, orderRing, untilSettled } from "../support/harness/ring-orders.ts";
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
-
-setDefaultTimeout(300_000);
 
 test("a node that has left the cluster exits, and exits again when restarted", async () => {
   const cluster = new ServeCluster({

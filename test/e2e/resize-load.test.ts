@@ -2,12 +2,10 @@
  * Regression: a put that failed but was stored left a sibling. The load's client then added a sibling with each put,
  * until the key hit its limit.
  */
-import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, expect, test } from "bun:test";
 import { ask, until } from "../support/harness/requests.ts";
 import { ResizeLoad } from "../support/harness/resize-load.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
-
-setDefaultTimeout(240_000);
 
 /** Higher than any number that the load writes, so that reading it does not count as stale. */
 const UNSEEN = "1000000000";

@@ -1,9 +1,7 @@
 /** A short form of `npm run campaign -- resize`. */
-import { expect, setDefaultTimeout, test } from "bun:test";
+import { expect, test } from "bun:test";
 import { resize } from "../campaigns/resize.ts";
 import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
-
-setDefaultTimeout(240_000);
 
 test("a cluster grows to six nodes and shrinks to three under load, and loses nothing", async () => {
   const { acknowledged, demands } = await resize({

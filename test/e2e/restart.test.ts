@@ -1,5 +1,5 @@
 /** Settings, values, deletions and expiries survive restarts, and a node recovers from a lost database. */
-import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -14,8 +14,6 @@ import {
   until,
 } from "../support/harness/requests.ts";
 import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
-
-setDefaultTimeout(240_000);
 
 const NODES = 3;
 const CLIENTS = 16;

@@ -1,5 +1,5 @@
 /** A namespace that is closed for a restore, on a real listener with two cores, and the previous release's restore. */
-import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, expect, test } from "bun:test";
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { gyreCommand } from "../support/harness/dev-cluster.ts";
@@ -7,8 +7,6 @@ import { takeReleased } from "../support/harness/released-program.ts";
 import { ask, askWhenReady } from "../support/harness/requests.ts";
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 import { COMMITS, PREVIOUS_RELEASE } from "../support/harness/versions.ts";
-
-setDefaultTimeout(120_000);
 
 /** Enough for both members to be the home of some. */
 const KEYS = Array.from({ length: 16 }, (_, index) => `key-${index}`);

@@ -1,5 +1,5 @@
 /** Restore drills beside the live cluster, which must not be affected. */
-import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, expect, test } from "bun:test";
 import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { promisify } from "node:util";
@@ -8,8 +8,6 @@ import { freePorts } from "../support/harness/ports.ts";
 import { ask, jsonOf, until } from "../support/harness/requests.ts";
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 import { ServeNode } from "../support/harness/serve-node.ts";
-
-setDefaultTimeout(240_000);
 
 const ALL = [0, 1, 2];
 const cluster = new ServeCluster({ nodes: 3, regions: ["eu"] });

@@ -1,5 +1,5 @@
 /** The steps of the runbook for a member without a backup, which held the only copy of its shards. */
-import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, expect, test } from "bun:test";
 import { execFile } from "node:child_process";
 import { readFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
@@ -8,8 +8,6 @@ import { gyreCommand } from "../support/harness/dev-cluster.ts";
 import { ask, jsonOf, until } from "../support/harness/requests.ts";
 import { idOf } from "../support/harness/ring-orders.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
-
-setDefaultTimeout(240_000);
 
 const KEYS = Array.from({ length: 40 }, (_, index) => `key-${index}`);
 

@@ -1,5 +1,5 @@
 /** Cluster backups and repositories that each release has written, with a node of that release, in the hands of today's commands. */
-import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, expect, test } from "bun:test";
 import { execFile } from "node:child_process";
 import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -16,8 +16,6 @@ import {
 import { askWhenReady, jsonOf, until } from "../support/harness/requests.ts";
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 import { COMMITS, PREVIOUS_RELEASE } from "../support/harness/versions.ts";
-
-setDefaultTimeout(180_000);
 
 type Program = ReturnType<typeof gyreCommand>;
 

@@ -1,13 +1,11 @@
 /** Restore points in a directory, taken of real nodes. `npm run campaign -- s3` uses a real bucket. */
-import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, expect, test } from "bun:test";
 import { readdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { generateX25519Identity, identityToRecipient } from "age-encryption";
 import { measureCommand } from "../support/harness/measured-command.ts";
 import { askWhenReady, jsonOf, until } from "../support/harness/requests.ts";
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
-
-setDefaultTimeout(180_000);
 
 const cluster = new ServeCluster({
   nodes: 2,

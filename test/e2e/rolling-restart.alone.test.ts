@@ -1,11 +1,9 @@
 /** Each node is restarted in turn, while clients that know all nodes write and read. */
-import { expect, setDefaultTimeout, test } from "bun:test";
+import { expect, test } from "bun:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createClient } from "../../src/client/client.ts";
 import { until } from "../support/harness/requests.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
-
-setDefaultTimeout(300_000);
 
 /** One more than the replication factor, so that some puts are forwarded to the node that stops. */
 const NODES = 4;

@@ -1,5 +1,5 @@
 /** Usage, limits and the audit log on real nodes. */
-import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { execFile } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -10,8 +10,6 @@ import { gyreCommand } from "../support/harness/dev-cluster.ts";
 import { ask, askWhenReady, jsonOf, listAll, until } from "../support/harness/requests.ts";
 import { admitNewcomer, untilSettled } from "../support/harness/ring-orders.ts";
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
-
-setDefaultTimeout(120_000);
 
 const JSON_TYPE = { "content-type": "application/json" };
 const send = (url: string, method: string, body: unknown) =>

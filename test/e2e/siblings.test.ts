@@ -1,5 +1,5 @@
 /** Concurrent writes: how siblings are stored, returned and resolved. */
-import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { REQUEST_TIMEOUT_MAX_MS } from "../../src/core/base/limits.ts";
 import { commandOf, gyreCommand } from "../support/harness/dev-cluster.ts";
 import {
@@ -10,9 +10,6 @@ import {
   type Reply,
 } from "../support/harness/requests.ts";
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
-
-// The rewrites take minutes on a saturated machine. Each request has its own timeout.
-setDefaultTimeout(900_000);
 
 /** Each client rewrites this many keys at once, so that commits and peer batches are shared as under real load. */
 const COUNTERS = 10;

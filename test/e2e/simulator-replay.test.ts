@@ -1,11 +1,9 @@
-import { describe, expect, setDefaultTimeout, test } from "bun:test";
+import { describe, expect, test } from "bun:test";
 import { execFileSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { createSystemHasher } from "../../runtimes/system/system-hasher.ts";
 import type { Profile } from "../simulation/profile.ts";
 import { runSeed } from "../simulation/run-seed.ts";
-
-setDefaultTimeout(240_000);
 
 const CHILD = fileURLToPath(new URL("support/replay-child.ts", import.meta.url));
 const BIN = fileURLToPath(new URL("../../node_modules/.bin/", import.meta.url));

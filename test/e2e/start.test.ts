@@ -1,6 +1,6 @@
 /** A signal sent only to npm, as a supervisor would send it, must stop `npm start` despite the shell in between. */
 
-import { expect, setDefaultTimeout, test } from "bun:test";
+import { expect, test } from "bun:test";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
@@ -10,8 +10,6 @@ import { text } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
 import { bundleOf } from "../../scripts/build/cached-bundle.ts";
 import { freeDevPort, isAlive } from "../support/harness/dev-cluster.ts";
-
-setDefaultTimeout(180_000);
 
 const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 

@@ -1,5 +1,5 @@
 /** A cluster of any release can be stopped, and started with today's program. test/unit/released opens more kinds of directories. */
-import { afterAll, expect, onTestFinished, setDefaultTimeout, test } from "bun:test";
+import { afterAll, expect, onTestFinished, test } from "bun:test";
 import { untilRisen } from "../campaigns/upgrade/cluster-version.ts";
 import { gyreCommand } from "../support/harness/dev-cluster.ts";
 import { takeReleased } from "../support/harness/released-program.ts";
@@ -9,8 +9,6 @@ import { COMMITS, STORAGE_FORMATS } from "../support/harness/versions.ts";
 import { createAdminToken } from "../support/released/operator.ts";
 import { Writer } from "../support/released/sample-data.ts";
 import { kill, read, writeSamples } from "../support/released/scenarios.ts";
-
-setDefaultTimeout(300_000);
 
 const FLAGS = ["--partitions", "16", "--request-timeout-ms", "30000"];
 /** The harness sends no token. Nodes with this flag still check every token that is sent. */

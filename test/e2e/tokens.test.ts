@@ -1,5 +1,5 @@
 /** Access tokens on real processes: a revocation holds at nodes that were down, and does not affect other clients. */
-import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { execFile, spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -13,8 +13,6 @@ import { freePorts } from "../support/harness/ports.ts";
 import { ask, askWhenReady, type Reply, until } from "../support/harness/requests.ts";
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 import { ServeNode } from "../support/harness/serve-node.ts";
-
-setDefaultTimeout(240_000);
 
 const ROOT = resolve(import.meta.dirname, "../..");
 const VALUE = "a value that nobody but its reader may see";

@@ -1,13 +1,11 @@
 /** Real nodes of releases before the previous one are refused and named, in both directions, and lose nothing. */
-import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, describe, expect, test } from "bun:test";
 import { gyreCommand } from "../support/harness/dev-cluster.ts";
 import { takeReleased } from "../support/harness/released-program.ts";
 import { ask, askWhenReady, jsonOf, until } from "../support/harness/requests.ts";
 import { changeOf, idOf } from "../support/harness/ring-orders.ts";
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 import { PREVIOUS_RELEASE } from "../support/harness/versions.ts";
-
-setDefaultTimeout(180_000);
 
 const EXIT_USAGE = 2;
 /** How each is named. The first reports no version. */

@@ -1,5 +1,5 @@
 /** Data directories that a restore by hand leaves: a copied backup, and files that the node may not open. */
-import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { randomBytes } from "node:crypto";
 import { chmodSync, chownSync, cpSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -10,8 +10,6 @@ import { freePorts } from "../support/harness/ports.ts";
 import { ask } from "../support/harness/requests.ts";
 import { E2E_RUNTIME } from "../support/harness/serve-cluster.ts";
 import { ServeNode } from "../support/harness/serve-node.ts";
-
-setDefaultTimeout(120_000);
 
 const IS_ROOT = process.geteuid?.() === 0;
 /** Without capabilities, root is subject to file modes. */

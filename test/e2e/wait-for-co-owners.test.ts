@@ -1,10 +1,8 @@
 /** A cluster whose nodes all run with `--wait-for-co-owners`. The tests follow each other. */
-import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, expect, test } from "bun:test";
 import { ask, askWhenReady, jsonOf, type Problem, until } from "../support/harness/requests.ts";
 import { idOf, orderRing } from "../support/harness/ring-orders.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
-
-setDefaultTimeout(240_000);
 
 // Of five voters, three are a majority without a dead and a waiting one.
 const flags = ["--wait-for-co-owners", "--partitions", "64"];

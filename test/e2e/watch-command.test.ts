@@ -1,5 +1,5 @@
 /** `gyre watch` as a process, against real nodes. The tests share one cluster, and run in order. */
-import { afterAll, beforeAll, expect, onTestFinished, setDefaultTimeout, test } from "bun:test";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "bun:test";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -8,8 +8,6 @@ import { join } from "node:path";
 import { gyreCommand, RUNTIMES } from "../support/harness/dev-cluster.ts";
 import { ask, until } from "../support/harness/requests.ts";
 import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
-
-setDefaultTimeout(180_000);
 
 const cluster = new ServeCluster({ nodes: 3, regions: ["eu"] });
 

@@ -1,13 +1,5 @@
 /** The connection of a watch on each runtime, whose HTTP servers differ in backpressure, disconnects and shutdown. */
-import {
-  afterAll,
-  afterEach,
-  beforeAll,
-  describe,
-  expect,
-  setDefaultTimeout,
-  test,
-} from "bun:test";
+import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
 import { once } from "node:events";
 import { get, type IncomingMessage } from "node:http";
 import { createEventParser, type EventFields } from "../../src/client/watch/event-parser.ts";
@@ -16,8 +8,6 @@ import { gyreCommand, RUNTIMES } from "../support/harness/dev-cluster.ts";
 import { ask, jsonOf, until } from "../support/harness/requests.ts";
 import { ServeCluster } from "../support/harness/serve-cluster.ts";
 import { createAdminToken } from "../support/released/operator.ts";
-
-setDefaultTimeout(180_000);
 
 /** Their events take 32 MB, several times what the kernel buffers for a connection. */
 const FLOOD_PUTS = 96;

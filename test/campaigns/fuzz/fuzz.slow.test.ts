@@ -16,7 +16,7 @@ test("each parser survives 500 mutations, and accepts some of them", () => {
   expect(stdout + stderr).toContain(`\n${NAMES.length} passed, 0 failed`);
   const percents = [...stdout.matchAll(/([\d.]+) % accepted/g)].map((match) => Number(match[1]));
   expect(percents.filter((percent) => percent > 5)).toHaveLength(NAMES.length);
-}, 300_000);
+});
 
 test("each target has a planted bug, and each bug can be planted", async () => {
   expect([...new Set<string>(PLANTED_BUGS.map(({ target }) => target))]).toEqual(NAMES);

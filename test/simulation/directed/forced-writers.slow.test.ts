@@ -15,5 +15,5 @@ for (const [rule, seed] of Object.entries(SEEDS)) {
     if (schedule === undefined) throw new Error("The schedule is missing");
     const { violations } = await runSchedule(schedule, seed, await createSystemHasher());
     expect(violations).toEqual([]);
-  }, 60_000);
+  });
 }

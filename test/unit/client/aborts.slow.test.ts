@@ -1,5 +1,5 @@
 /** Aborts each method at each of its steps, with each sort of reason, on three whole nodes in virtual time. */
-import { afterAll, beforeAll, expect, setDefaultTimeout, spyOn, test } from "bun:test";
+import { afterAll, beforeAll, expect, spyOn, test } from "bun:test";
 import type { GyreClient } from "../../../src/client/client.ts";
 import { worldOf } from "../../../src/client/coordination/algorithm.ts";
 import { stateOf } from "../../../src/client/endpoints/endpoint-state.ts";
@@ -8,8 +8,6 @@ import { scopeOf } from "../../../src/client/transport/scope.ts";
 import { ClientCluster } from "../../support/client-cluster.ts";
 import { type Foreign, faultsOf, foreignErrors } from "../../support/foreign-errors.ts";
 import { ABORT_CASES, type AbortCase, type Scene } from "./abort-cases.ts";
-
-setDefaultTimeout(120_000);
 
 /** Long enough for a request that follows at once, or after a first backoff. */
 const AFTERMATH_MS = 60;

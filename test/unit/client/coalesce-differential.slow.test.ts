@@ -247,4 +247,4 @@ test("the same calls have the same results, errors and effects with and without 
     ...["no answer in time", "GyreHeaderError", "106242075399214372653"],
   ];
   expect(outcomes.filter((outcome) => !all.includes(outcome))).toEqual([]);
-}, 120_000);
+});

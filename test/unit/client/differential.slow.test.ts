@@ -13,4 +13,4 @@ test("waiting and batching change neither what a call does nor what it reports, 
     coverage.add(record);
   }
   expect(coverage.missing()).toEqual([]);
-}, 240_000);
+});

@@ -142,7 +142,7 @@ describe("regions.ts", () => {
       expect(done.stderr).toContain(complaint);
       expect(done.stderr).not.toMatch(/^\s+at /m);
     }
-  }, 60_000);
+  });
 
   // Regression: another program on the ports answered the readiness checks.
   test("starts nothing if a port is in use", async () => {
@@ -167,7 +167,7 @@ describe("regions.ts", () => {
       squatter.close();
       rmSync(directory, { recursive: true });
     }
-  }, 60_000);
+  });
 
   test("does not say that the cluster is ready when no node could start", () => {
     const directory = mkdtempSync(join(tmpdir(), "gyre-regions-"));
@@ -180,7 +180,7 @@ describe("regions.ts", () => {
     } finally {
       rmSync(directory, { recursive: true });
     }
-  }, 60_000);
+  });
 });
 
 /**
@@ -265,7 +265,7 @@ describe("the image", () => {
     } finally {
       rmSync(directory, { recursive: true });
     }
-  }, 60_000);
+  });
 
   test("does not run as root", () => {
     expect(dockerfile.lastIndexOf("\nUSER node\n")).toBeGreaterThan(

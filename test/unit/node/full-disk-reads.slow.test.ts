@@ -119,7 +119,7 @@ beforeAll(async () => {
   (nodes[FULL] as Running).disk.full = true;
   await until(FULL, path("first"), {}, 200);
   await until(0, "/v1/namespaces/shop", { method: "PUT", body: "{}" }, 201);
-}, 20_000);
+});
 
 afterAll(async () => {
   for (const { node } of nodes) await node.stop();

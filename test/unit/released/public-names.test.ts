@@ -3,15 +3,13 @@
  * this test fails, restore the name, or add it to removed-names.ts with the reason. Do not edit the list of names, which is
  * generated from the released commit. source-names.ts and cluster-names.ts show how each kind of name is found.
  */
-import { expect, setDefaultTimeout, test } from "bun:test";
+import { expect, test } from "bun:test";
 import { fileURLToPath } from "node:url";
 import { loadAll } from "../../../src/cli/catalog.ts";
 import { environmentName, SERVE_OPTION_KEYS } from "../../../src/config/config-options.ts";
 import { PREVIOUS_RELEASE } from "../../support/harness/versions.ts";
 import { publicNames, readReleasedNames } from "../../support/released/public-names.ts";
 import { REMOVALS } from "./removed-names.ts";
-
-setDefaultTimeout(180_000);
 
 // The names are the same on every runtime, and the compiler's API needs Node.
 test.skipIf("Bun" in globalThis || "Deno" in globalThis)(

@@ -1,6 +1,6 @@
 /** Today's code opens the data directories of every release and loses nothing. scenarios.ts says how they were made. */
 
-import { afterEach, beforeEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { basename, join } from "node:path";
 import { createSystemFiles } from "../../../runtimes/system/system-files.ts";
 import { utf8Decode } from "../../../src/core/base/bytes.ts";
@@ -53,7 +53,6 @@ import { storeOver } from "../../support/store-bench.ts";
 
 /** Five nodes share one thread in the cluster test. It takes seconds, but a minute on an overloaded machine. */
 const TIMEOUT_MS = 300_000;
-setDefaultTimeout(TIMEOUT_MS);
 
 /** Longer than it takes to make a fixture. */
 const GENERATION_MS = 600_000;

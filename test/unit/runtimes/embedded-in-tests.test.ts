@@ -25,12 +25,12 @@ test("a node works under fake timers and with another realm's arrays, and follow
   });
   expect(JSON.parse(await child.line())).toEqual(EXPECTED);
   expect(await child.ended).toBe(0);
-}, 60_000);
+});
 
 test("the import says which environment to choose where Request and Response are missing", async () => {
   const child = startChild(fileURLToPath(new URL("browser-globals-child.ts", import.meta.url)), []);
   expect(await child.line()).toContain('choose the environment "node"');
-}, 60_000);
+});
 
 test("bytes of another realm are bytes", () => {
   expect(isBytes(runInNewContext("new Uint8Array(1)"))).toBe(true);
@@ -54,7 +54,7 @@ test("a node with port 0 tells and advertises the ports that it got", async () =
     await node.close();
     directory.remove();
   }
-}, 60_000);
+});
 
 test("a start gets another port if its first one was taken meanwhile", async () => {
   const rival = createServer();
@@ -96,4 +96,4 @@ test("a node and its client take inherited options, and refuse those that they w
   } finally {
     await node.close();
   }
-}, 60_000);
+});

@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterEach, describe, expect, test } from "bun:test";
 import { execFileSync } from "node:child_process";
 import {
   existsSync,
@@ -22,9 +22,6 @@ import { freePorts } from "../../support/harness/ports.ts";
 import { passagesDuring } from "../../support/passages.ts";
 import { partsOfRuntime } from "../../support/runtime-parts.ts";
 import { type TemporaryDirectory, temporaryDirectory } from "../../support/sqlite-drivers.ts";
-
-// A browser and other processes have to start.
-setDefaultTimeout(60_000);
 
 const directories: TemporaryDirectory[] = [];
 const nodes: EmbeddedNode[] = [];

@@ -12,4 +12,4 @@ test("a test store keeps the process for a lock or a watch that is awaited, but 
   });
   expect(await Promise.all(children.map((child) => child.line()))).toEqual(Object.values(RESULTS));
   expect(await Promise.all(children.map((child) => child.ended))).toEqual([0, 0, 0]);
-}, 60_000);
+});

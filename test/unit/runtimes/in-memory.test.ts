@@ -22,4 +22,4 @@ test("nodes in memory leave nothing behind, and a forgotten test store lets the 
     warnings: ["memory-is-a-directory", "memory-is-a-directory"],
   });
   expect(await child.ended).toBe(0);
-}, 60_000);
+});

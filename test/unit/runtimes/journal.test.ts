@@ -17,19 +17,11 @@ function prefixes(format: string, ending: string): string[] {
 }
 
 describe.skipIf(process.platform !== "linux")("priorities in the journal", () => {
-  test.each(["failed start", "crash"])(
-    "each line has its own, up to a %s",
-    (ending) => {
-      expect(prefixes("%d:%i", ending).join()).toMatch(/^<7>,,<4>,<3>,<4>,<4>,(,<3>){2,}$/);
-    },
-    60_000,
-  );
+  test.each(["failed start", "crash"])("each line has its own, up to a %s", (ending) => {
+    expect(prefixes("%d:%i", ending).join()).toMatch(/^<7>,,<4>,<3>,<4>,<4>,(,<3>){2,}$/);
+  });
 
-  test.each(["%d:1%i", "1%d:%i"])(
-    "are absent if the variable names another file",
-    (format) => {
-      expect(prefixes(format, "failed start")).toEqual(Array(9).fill(""));
-    },
-    60_000,
-  );
+  test.each(["%d:1%i", "1%d:%i"])("are absent if the variable names another file", (format) => {
+    expect(prefixes(format, "failed start")).toEqual(Array(9).fill(""));
+  });
 });

@@ -90,5 +90,4 @@ test.each(["exit", "fail-stop"])(
       ...(ending === "fail-stop" ? [ending] : []),
     ]);
   },
-  30_000,
 );

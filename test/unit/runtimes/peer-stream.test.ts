@@ -1,13 +1,5 @@
 /** Streams between a real transport and this runtime's peer listener. */
-import {
-  afterAll,
-  afterEach,
-  beforeAll,
-  describe,
-  expect,
-  setDefaultTimeout,
-  test,
-} from "bun:test";
+import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
 import { copyFileSync } from "node:fs";
 import { createServer as createHttpServer, request as httpRequest } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -38,7 +30,6 @@ const directory = temporaryDirectory();
 const at = (name: string) => join(directory.path, name);
 const undo: (() => unknown)[] = [];
 
-setDefaultTimeout(60_000);
 beforeAll(() => {
   makeAuthority(directory.path, "ca");
   for (const name of ["old", "new"]) makeCertificate(directory.path, name, "ca");

@@ -1,12 +1,4 @@
-import {
-  afterAll,
-  afterEach,
-  beforeAll,
-  describe,
-  expect,
-  setDefaultTimeout,
-  test,
-} from "bun:test";
+import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -34,9 +26,6 @@ const logger: Logger = { debug: say, info: say, warn: say, error: say };
 let aheadMs = 0;
 const clock = { ...systemClock, wallMs: () => Date.now() + aheadMs };
 const EXPLICIT_CURVE = ["-pkeyopt", "ec_param_enc:explicit"];
-
-// openssl runs many times.
-setDefaultTimeout(60_000);
 
 beforeAll(() => {
   makeAuthority(directory.path, "ca");

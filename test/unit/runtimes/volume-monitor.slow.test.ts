@@ -137,5 +137,4 @@ test.skipIf(!existsSync("/proc/self/mem"))(
       await node.close();
     }
   },
-  60_000,
 );

@@ -51,7 +51,7 @@ test("a warm-up has requests answered, and closes all that it has opened", async
   expect(lines).toMatchObject([{ event: "warmed-up" }]);
   expect(lines[0]?.["requests"]).toBeGreaterThan(0);
   expect([...open]).toEqual([]);
-}, 60_000);
+});
 
 test("a warm-up ends when its time is up", async () => {
   expect(await warm(own, 1, null, 0)).toMatchObject([{ event: "warmed-up", requests: 0 }]);

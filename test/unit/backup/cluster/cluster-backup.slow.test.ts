@@ -1,11 +1,9 @@
 /** `gyre backup --cluster`, `gyre verify` and `gyre restore --url`, against whole nodes in this process. */
-import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, describe, expect, test } from "bun:test";
 import type { FakePlatform, FakeServer } from "../../../support/cli-platform.ts";
 import { expectGolden } from "../../../support/golden.ts";
 import { LiveCluster } from "../../../support/live-cluster.ts";
 import { cli, contents, ok, succeeds } from "./live-commands.ts";
-
-setDefaultTimeout(120_000);
 
 const KEYS = 100;
 /** Fills one request of a restore, so that there are several. */

@@ -1,5 +1,5 @@
 /** A backup that reports success can be restored, and a restore needs only the objects of its own point. */
-import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, expect, test } from "bun:test";
 import { generateX25519Identity, identityToRecipient } from "age-encryption";
 import { decodePoint, encodePoint, type Point } from "../../../../src/backup/repository/point.ts";
 import type { FakePlatform } from "../../../support/cli-platform.ts";
@@ -17,8 +17,6 @@ import {
   pruneTomorrow,
   recipient,
 } from "./point-commands.ts";
-
-setDefaultTimeout(120_000);
 
 const source = await LiveCluster.start(7000, ["home"]);
 afterAll(() => source.stop());

@@ -1,10 +1,8 @@
 /** A restore never opens keys that were behind access tokens. */
-import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, expect, test } from "bun:test";
 import type { FakeServer } from "../../../support/cli-platform.ts";
 import { LiveCluster } from "../../../support/live-cluster.ts";
 import { cli, ok, succeeds } from "../cluster/live-commands.ts";
-
-setDefaultTimeout(60_000);
 
 const KEY = "/v1/kv/default/k";
 const SECRET = ["--cluster-secret-file", "secret"];

@@ -1,5 +1,5 @@
 /** A namespace refuses clients while it is restored, against whole nodes in this process. */
-import { afterAll, describe, expect, onTestFinished, setDefaultTimeout, test } from "bun:test";
+import { afterAll, describe, expect, onTestFinished, test } from "bun:test";
 import { systemClock } from "../../../../runtimes/system/system-clock.ts";
 import { createClient } from "../../../../src/client/client.ts";
 import { sleep } from "../../../../src/env/worker.ts";
@@ -8,8 +8,6 @@ import type { FakePlatform, FakeServer } from "../../../support/cli-platform.ts"
 import { LiveCluster } from "../../../support/live-cluster.ts";
 import { systemDriver } from "../../../support/sqlite-drivers.ts";
 import { cli, ok, succeeds } from "../cluster/live-commands.ts";
-
-setDefaultTimeout(120_000);
 
 const cluster = await LiveCluster.start(7160, ["eu", "us", "ap"]);
 afterAll(() => cluster.stop());

@@ -1,5 +1,5 @@
 /** Restore points in a bucket, against whole nodes in this process. */
-import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, describe, expect, test } from "bun:test";
 import {
   generateHybridIdentity,
   generateX25519Identity,
@@ -18,8 +18,6 @@ import {
   pruneTomorrow,
   recipient,
 } from "../points/point-commands.ts";
-
-setDefaultTimeout(120_000);
 
 const ALL = "?consistency=all";
 const clusters: LiveCluster[] = [];

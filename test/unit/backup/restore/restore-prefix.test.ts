@@ -1,12 +1,10 @@
 /** Restores into a cluster that is in use, against whole nodes in this process. */
-import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, describe, expect, test } from "bun:test";
 import type { DataWorld } from "../../../../src/offline/data-tools.ts";
 import type { FakePlatform, FakeServer } from "../../../support/cli-platform.ts";
 import { LiveCluster } from "../../../support/live-cluster.ts";
 import { systemDriver } from "../../../support/sqlite-drivers.ts";
 import { cli, ok, succeeds } from "../cluster/live-commands.ts";
-
-setDefaultTimeout(120_000);
 
 const cluster = await LiveCluster.start(7150, ["eu", "us", "ap"]);
 afterAll(() => cluster.stop());

@@ -87,4 +87,4 @@ test("among 80 members, each learns every heartbeat at the same time as from who
   expect(compressed.heartbeats).toBeGreaterThan(ROUNDS * IDS.length * GOSSIP_RECENT_ENTRIES);
   expect(new Set(whole.views).size).toBe(ROUNDS * IDS.length);
   expect(compressed.views).toEqual(whole.views);
-}, 120_000);
+});

@@ -54,38 +54,34 @@ test("lost gossip does not wait for the next routine probe", async () => {
 test.each([
   ["request", 0, 1],
   ["response", 1, 0],
-])(
-  "nor does a lost %s, although idle gossip passes",
-  async (_what, sender, receiver) => {
-    const world = await steadyWorld(12);
-    // The message `read` stands for one with a large value.
-    world.interfere = (from, to, kind, _isResponse, bytes) =>
-      from === 0 && to === 1 && (bytes > TUNNEL_BYTES || kind === "read") ? null : undefined;
-    const options = { timeoutMs: 1_000, queue: "batch" } as const;
-    const { channel } = nodeAt(world, sender);
-    await world.runFor(3_000);
-    expect(world.logged("gossip-failed")).toEqual([]);
-    const sent = channel.send(nodeAt(world, receiver).id, MESSAGES.read, [], options);
-    await expect(world.settle(sent)).rejects.toThrow("No answer");
-    // The routine probe would find it after 37 s.
-    await world.runFor(sender === 0 ? 17_000 : 22_000);
-    expect(world.logged("link-cut")).toMatchObject([{ node: 0 }]);
-    // Whole entries go on failing, and so count against the peer in the choice of replicas.
-    const failed = world.logged("gossip-failed").filter(({ node }) => node === 0);
-    expect(failed.length).toBeGreaterThan(1);
+])("nor does a lost %s, although idle gossip passes", async (_what, sender, receiver) => {
+  const world = await steadyWorld(12);
+  // The message `read` stands for one with a large value.
+  world.interfere = (from, to, kind, _isResponse, bytes) =>
+    from === 0 && to === 1 && (bytes > TUNNEL_BYTES || kind === "read") ? null : undefined;
+  const options = { timeoutMs: 1_000, queue: "batch" } as const;
+  const { channel } = nodeAt(world, sender);
+  await world.runFor(3_000);
+  expect(world.logged("gossip-failed")).toEqual([]);
+  const sent = channel.send(nodeAt(world, receiver).id, MESSAGES.read, [], options);
+  await expect(world.settle(sent)).rejects.toThrow("No answer");
+  // The routine probe would find it after 37 s.
+  await world.runFor(sender === 0 ? 17_000 : 22_000);
+  expect(world.logged("link-cut")).toMatchObject([{ node: 0 }]);
+  // Whole entries go on failing, and so count against the peer in the choice of replicas.
+  const failed = world.logged("gossip-failed").filter(({ node }) => node === 0);
+  expect(failed.length).toBeGreaterThan(1);
 
-    world.interfere = () => undefined;
-    await world.runFor(15_000);
-    let largest = 0;
-    world.interfere = (from, to, kind, _isResponse, bytes) => {
-      if (from + to === 1 && kind === "gossip") largest = Math.max(largest, bytes);
-      return undefined;
-    };
-    await world.runFor(5_000);
-    expect([largest > 0, largest < TUNNEL_BYTES]).toEqual([true, true]);
-  },
-  60_000,
-);
+  world.interfere = () => undefined;
+  await world.runFor(15_000);
+  let largest = 0;
+  world.interfere = (from, to, kind, _isResponse, bytes) => {
+    if (from + to === 1 && kind === "gossip") largest = Math.max(largest, bytes);
+    return undefined;
+  };
+  await world.runFor(5_000);
+  expect([largest > 0, largest < TUNNEL_BYTES]).toEqual([true, true]);
+});
 
 test("after a restart, such a link is unconfirmed until it is found again", async () => {
   const world = await steadyWorld();

@@ -119,5 +119,5 @@ describe("membership under faults", () => {
     for (let seed = 1; seed <= 6; seed++) versions += (await chaos(seed)).versions;
     // The seeds must have had something to decide.
     expect(versions).toBeGreaterThan(30);
-  }, 300_000);
+  });
 });

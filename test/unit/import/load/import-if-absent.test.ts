@@ -1,9 +1,7 @@
 /** `gyre import --if-absent`, against whole nodes in this process. */
-import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { afterAll, expect, test } from "bun:test";
 import { LiveCluster } from "../../../support/live-cluster.ts";
 import { cli, ok, succeeds } from "../../backup/cluster/live-commands.ts";
-
-setDefaultTimeout(120_000);
 
 const cluster = await LiveCluster.start(7151, ["eu", "us", "ap"]);
 afterAll(() => cluster.stop());

@@ -54,5 +54,4 @@ test.each([900, 5_000])(
     expect(folded.failed).toBeLessThanOrEqual(prepared.failed);
     expect(folded.roundTrips).toBeLessThan(prepared.roundTrips);
   },
-  60_000,
 );

@@ -56,23 +56,19 @@ test("holds the changed and the deleted keys, and all keys of an unknown databas
 test.each([
   ["rows", 2_200, 1],
   ["bytes", 150, BACKUP_PAGE_BYTES / 64],
-])(
-  "holds each key once when the pages are full of %s",
-  async (_name, count, valueBytes) => {
-    const cluster = new LargeCluster();
-    const since = await positionsOf(cluster);
-    const want = Array.from({ length: count }, (_, at) => `k${at}`);
-    // At an owner, because the fake's ids of forwarded puts repeat after 256.
-    const puts = want.flatMap((key) => {
-      const request = cluster.putRequest(key, "v".repeat(valueBytes));
-      return cluster.positions(key).owners[0]?.coordinator.put(request) ?? [];
-    });
-    for (const outcome of await cluster.settle(Promise.all(puts))) done(outcome);
-    const { keys, pages } = await changes(cluster, since);
-    expect([keys, pages.length > 1]).toEqual([want.sort(), true]);
-  },
-  60_000,
-);
+])("holds each key once when the pages are full of %s", async (_name, count, valueBytes) => {
+  const cluster = new LargeCluster();
+  const since = await positionsOf(cluster);
+  const want = Array.from({ length: count }, (_, at) => `k${at}`);
+  // At an owner, because the fake's ids of forwarded puts repeat after 256.
+  const puts = want.flatMap((key) => {
+    const request = cluster.putRequest(key, "v".repeat(valueBytes));
+    return cluster.positions(key).owners[0]?.coordinator.put(request) ?? [];
+  });
+  for (const outcome of await cluster.settle(Promise.all(puts))) done(outcome);
+  const { keys, pages } = await changes(cluster, since);
+  expect([keys, pages.length > 1]).toEqual([want.sort(), true]);
+});
 
 test("names the members that are away, and a gap once they are as many as a quorum", async () => {
   const cluster = new LargeCluster();
