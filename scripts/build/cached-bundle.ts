@@ -11,7 +11,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from "node:fs";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { writeEntryPoints } from "./bundle.mjs";
 import { generate } from "./generate.mjs";
@@ -26,29 +26,35 @@ const TOOLS = [
   "scripts/build/bundle-positions.mjs",
 ];
 const SOURCES = ["package.json", "{src,runtimes}/**/*.ts"];
+const RUNTIMES = ["node", "bun", "deno"] as const;
+
+type Runtime = (typeof RUNTIMES)[number];
 
 const directories = new Map<string, string>();
 
 /**
  * Returns the path of a runtime's bundle of the sources in `root`, as they were at this process's first call. It lies
- * in the layout of an installed package, so that `gyre dev` finds the bundles of the other runtimes.
+ * in the layout of an installed package, so that `gyre dev` finds the bundles of the other runtimes. Another checkout,
+ * such as that of an old release, is bundled only for the given runtime, which takes a third of the time.
  * @throws Error if the sources cannot be bundled.
  */
-export function bundleOf(runtime: "node" | "bun" | "deno", root = ROOT): string {
+export function bundleOf(runtime: Runtime, root = ROOT): string {
+  const runtimes = resolve(root) === resolve(ROOT) ? RUNTIMES : [runtime];
+  const name = `${root} ${runtimes}`;
   // A checkout without this script has its generated code committed.
   const isGenerated = existsSync(join(root, "scripts/build/generate.mjs"));
-  if (isGenerated && !directories.has(root)) generate(root);
-  let directory = directories.get(root) ?? directoryFor(root);
+  if (isGenerated && !directories.has(name)) generate(root);
+  let directory = directories.get(name) ?? directoryFor(root, runtimes);
   while (!existsSync(directory)) {
-    build(root, directory);
-    directory = directoryFor(root);
+    build(root, runtimes, directory);
+    directory = directoryFor(root, runtimes);
   }
-  directories.set(root, directory);
+  directories.set(name, directory);
   return join(directory, "dist", "runtimes", `${runtime}.js`);
 }
 
-function directoryFor(root: string): string {
-  const hash = createHash("sha256");
+function directoryFor(root: string, runtimes: readonly Runtime[]): string {
+  const hash = createHash("sha256").update(`${runtimes}\n`);
   for (const path of TOOLS) hash.update(readFileSync(join(ROOT, path)));
   for (const path of globSync(SOURCES, { cwd: root }).sort())
     hash.update(`${path}\n`).update(readFileSync(join(root, path)));
@@ -56,14 +62,14 @@ function directoryFor(root: string): string {
 }
 
 /** Leaves nothing if the sources change meanwhile. */
-function build(root: string, directory: string): void {
+function build(root: string, runtimes: readonly Runtime[], directory: string): void {
   mkdirSync(BUNDLES, { recursive: true });
   const draft = mkdtempSync(`${directory}-`);
   try {
     writeFileSync(join(draft, "package.json"), '{ "type": "module" }\n');
     symlinkSync(join(ROOT, "node_modules"), join(draft, "node_modules"), "junction");
-    writeEntryPoints(root, draft);
-    if (directoryFor(root) === directory) renameSync(draft, directory);
+    writeEntryPoints(root, draft, runtimes);
+    if (directoryFor(root, runtimes) === directory) renameSync(draft, directory);
   } catch (error) {
     // Another process may have finished the same bundle first.
     if (!existsSync(directory)) throw error;
