@@ -2,6 +2,7 @@
 import { afterAll, expect, test } from "bun:test";
 import { X509Certificate } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
 import { createNode, type EmbeddedNode } from "../../runtimes/embedded.ts";
 import { createClient } from "../../src/client/client.ts";
 import { NO_EXPIRY_MS } from "../../src/env/peer-tls-status.ts";
@@ -18,6 +19,8 @@ const REGIONS = ["eu", "us", "ap"];
 const AUTO = ["--peer-tls", "auto"];
 /** A busy machine may take longer than a client would wait. */
 const PATIENT = ["--request-timeout-ms", "30000"];
+/** Between puts. Without it, they take the processor time that the restarts need. */
+const PAUSE_MS = 50;
 const released = takeReleased();
 afterAll(() => released?.remove());
 
@@ -58,6 +61,7 @@ async function rollUnderLoad(
       if (index === restarting || text.includes('"not_ready"')) continue;
       expect([put?.status, text]).toEqual([204, ""]);
       written++;
+      await sleep(PAUSE_MS);
     }
   })();
   const restartEach = async (): Promise<void> => {

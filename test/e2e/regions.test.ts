@@ -13,7 +13,6 @@ import { ServeNode } from "../support/harness/serve-node.ts";
 import { expectRejoin } from "./support/rejoin.ts";
 
 const SCRIPT = resolve(import.meta.dirname, "../../deploy/regions.ts");
-const TIMEOUT_MS = 90_000;
 /** Avoids 7101 and 8101, where the developer may be running a cluster. */
 const SHIFT = 1_900;
 
@@ -44,7 +43,7 @@ beforeAll(async () => {
     if (line === "cluster ready") return;
   }
   throw new Error("deploy/regions.ts ended before the cluster was ready");
-}, TIMEOUT_MS);
+});
 
 afterAll(async () => {
   await returned?.stop();
@@ -53,42 +52,34 @@ afterAll(async () => {
 });
 
 describe("the three regions without containers", () => {
-  test(
-    "need a token",
-    async () => {
-      for (const { url } of shown) {
-        const isClosed = async () =>
-          (await ask(`${url}/v1/kv/default/a`)).status === 401 || undefined;
-        await until(`${url} to know the token`, isClosed);
-        expect((await send(`${url}/v1/kv/default/a`)).status).toBe(404);
-      }
-    },
-    TIMEOUT_MS,
-  );
+  test("need a token", async () => {
+    for (const { url } of shown) {
+      const isClosed = async () =>
+        (await ask(`${url}/v1/kv/default/a`)).status === 401 || undefined;
+      await until(`${url} to know the token`, isClosed);
+      expect((await send(`${url}/v1/kv/default/a`)).status).toBe(404);
+    }
+  });
 
-  test(
-    "read in each region what was put in another",
-    async () => {
-      expect(shown.map((node) => node.region).toSorted()).toEqual([
-        "ap",
-        "ap",
-        "eu",
-        "eu",
-        "us",
-        "us",
-      ]);
-      for (const [index, node] of shown.entries()) {
-        const key = `v1/kv/default/${node.region}-${index}`;
-        const put = await send(`${node.url}/${key}?sloppy=false`, { method: "PUT", body: key });
-        expect(put.status).toBe(204);
-        for (const reader of shown) {
-          const got = await send(`${reader.url}/${key}?sloppy=false`);
-          expect([reader.region, await got.text()]).toEqual([reader.region, key]);
-        }
+  test("read in each region what was put in another", async () => {
+    expect(shown.map((node) => node.region).toSorted()).toEqual([
+      "ap",
+      "ap",
+      "eu",
+      "eu",
+      "us",
+      "us",
+    ]);
+    for (const [index, node] of shown.entries()) {
+      const key = `v1/kv/default/${node.region}-${index}`;
+      const put = await send(`${node.url}/${key}?sloppy=false`, { method: "PUT", body: key });
+      expect(put.status).toBe(204);
+      for (const reader of shown) {
+        const got = await send(`${reader.url}/${key}?sloppy=false`);
+        expect([reader.region, await got.text()]).toEqual([reader.region, key]);
       }
-    },
-    TIMEOUT_MS,
-  );
+    }
+  });
 
   test("take back the first node after it has lost its disk", async () => {
     const [first = expect.unreachable()] = planRegions({
@@ -108,29 +99,21 @@ describe("the three regions without containers", () => {
     await expectRejoin(returned, readToken(), 6, "kept", "value");
   });
 
-  test(
-    "keep serving when one region is killed",
-    async () => {
-      for (const node of shown.filter((each) => each.region === "us"))
-        process.kill(node.pid, "SIGKILL");
-      const left = shown.filter((node) => node.region !== "us");
-      for (const node of left) {
-        const key = `${node.url}/v1/kv/default/after-${node.pid}`;
-        expect((await send(key, { method: "PUT", body: "x" })).status).toBe(204);
-        expect(await (await send(key)).text()).toBe("x");
-      }
-    },
-    TIMEOUT_MS,
-  );
+  test("keep serving when one region is killed", async () => {
+    for (const node of shown.filter((each) => each.region === "us"))
+      process.kill(node.pid, "SIGKILL");
+    const left = shown.filter((node) => node.region !== "us");
+    for (const node of left) {
+      const key = `${node.url}/v1/kv/default/after-${node.pid}`;
+      expect((await send(key, { method: "PUT", body: "x" })).status).toBe(204);
+      expect(await (await send(key)).text()).toBe("x");
+    }
+  });
 
-  test(
-    "stop together at SIGINT and leave no process",
-    async () => {
-      const ended = once(script, "exit");
-      script.kill("SIGINT");
-      expect(await ended).toEqual([0, null]);
-      expect(shown.filter((node) => isAlive(node.pid))).toEqual([]);
-    },
-    TIMEOUT_MS,
-  );
+  test("stop together at SIGINT and leave no process", async () => {
+    const ended = once(script, "exit");
+    script.kill("SIGINT");
+    expect(await ended).toEqual([0, null]);
+    expect(shown.filter((node) => isAlive(node.pid))).toEqual([]);
+  });
 });

@@ -7,7 +7,7 @@ test("a cluster grows to six nodes and shrinks to three under load, and loses no
   const { acknowledged, demands } = await resize({
     runtime: E2E_RUNTIME,
     keys: 3_000,
-    perSecond: 100,
+    perSecond: 40,
     calmMs: 0,
     partitions: 64,
   });

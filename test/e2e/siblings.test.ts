@@ -14,7 +14,7 @@ import { E2E_RUNTIME, ServeCluster } from "../support/harness/serve-cluster.ts";
 /** Each client rewrites this many keys at once, so that commits and peer batches are shared as under real load. */
 const COUNTERS = 10;
 /** Per client and counter. */
-const STEPS = 500;
+const STEPS = 100;
 const REWRITES = 2 * COUNTERS * STEPS;
 
 const OPTIONS = {

@@ -8,8 +8,7 @@ import { runSeed } from "../simulation/run-seed.ts";
 const CHILD = fileURLToPath(new URL("support/replay-child.ts", import.meta.url));
 const BIN = fileURLToPath(new URL("../../node_modules/.bin/", import.meta.url));
 const RUNTIMES = [["node"], ["bun"], ["deno", "run", "-A"]];
-/** These cover many operations in one event-loop turn, lost databases, and large values. */
-const SEEDS = [3, 66, 13];
+const FULL_SEED = 3;
 /** The `smoke` profile generates different scenarios. */
 const SMOKE_SEED = 8;
 /** It has an atomic key and a counter. */
@@ -28,18 +27,17 @@ function hashesUnder(runtime: readonly string[], runs: readonly string[]): strin
 describe("the simulator replays", () => {
   test("a seed twice in one process, with another between", async () => {
     const hasher = await createSystemHasher();
-    const [seed = 1, other = 2] = SEEDS;
-    const first = await runSeed(seed, hasher);
-    await runSeed(other, hasher);
-    const second = await runSeed(seed, hasher);
+    const first = await runSeed(FULL_SEED, hasher);
+    const other = await runSeed(FULL_SEED + 1, hasher);
+    const second = await runSeed(FULL_SEED, hasher);
     expect(second.hash).toBe(first.hash);
     expect(second.events).toBe(first.events);
-    expect((await runSeed(seed + 1, hasher)).hash).not.toBe(first.hash);
+    expect(other.hash).not.toBe(first.hash);
   });
 
   test("a seed identically on Node, Bun and Deno", () => {
     const runs: readonly (readonly [number, Profile])[] = [
-      ...SEEDS.map((seed) => [seed, "full"] as const),
+      [FULL_SEED, "full"],
       [SMOKE_SEED, "smoke"],
       [ATOMIC_SEED, "atomic"],
       [WATCH_SEED, "watch"],

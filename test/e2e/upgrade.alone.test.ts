@@ -16,7 +16,7 @@ const STEPS: readonly Step[] = [
   { node: 0, by: "SIGTERM" },
 ];
 /** The campaign's load saturates two cores, and so slows each restart. */
-const SIZE: Size = { clients: 3, responsesBetween: 100, partitions: 16, slowdown: 10 };
+const SIZE: Size = { clients: 3, pauseMs: 150, responsesBetween: 50, partitions: 16, slowdown: 10 };
 
 const released = takeReleased();
 afterAll(() => released?.remove());

@@ -1,5 +1,6 @@
 /** Clients that put, get, delete, batch and list while nodes restart, and record each failure that no restart explains. */
 import { createHash } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
 import { type Asked, ask, jsonOf, parallel, until } from "../../support/harness/requests.ts";
 
 /** How many keys `verify` reads at once. */
@@ -21,6 +22,12 @@ const BATCH_ONE_IN = 200;
 const OLDER_STRIDE = 7_919;
 /** Without a pause, clients of a stopped node would take the CPU that its restart needs. */
 const REFUSED_PAUSE_MS = 20;
+
+export interface Pace {
+  readonly clients: number;
+  /** Before each step of a client. Without a pause, the clients slow everything else. */
+  readonly pauseMs: number;
+}
 
 interface BatchResult {
   readonly status: number;
@@ -63,7 +70,7 @@ export class UpgradeLoad {
   }
 
   /** All requests carry the access token, if one is given. */
-  async start(clients: number, token?: string): Promise<void> {
+  async start({ clients, pauseMs }: Pace, token?: string): Promise<void> {
     if (token !== undefined) this.#headers = { authorization: `Bearer ${token}` };
     for (const key of [...LISTED, ...LARGE_KEYS]) {
       const request = { ...putOf(key), headers: this.#headers };
@@ -74,7 +81,7 @@ export class UpgradeLoad {
     for (const key of LARGE_KEYS) this.#kept.add(key);
     this.#lasting.push(...LARGE_KEYS);
     this.#running = true;
-    this.#clients = Array.from({ length: clients }, (_, client) => this.#client(client));
+    this.#clients = Array.from({ length: clients }, (_, client) => this.#client(client, pauseMs));
   }
 
   async stop(): Promise<void> {
@@ -114,8 +121,9 @@ export class UpgradeLoad {
     }
   }
 
-  async #client(client: number): Promise<void> {
+  async #client(client: number, pauseMs: number): Promise<void> {
     for (let step = client; this.#running; step++) {
+      if (pauseMs > 0) await sleep(pauseMs);
       const node = step % this.#urls.length;
       const key = `key-${this.#keys++}`;
       if (!(await this.#put(node, key))) continue;
@@ -231,7 +239,7 @@ export class UpgradeLoad {
     }
     if (wasRestarting || this.#restarting.has(node)) {
       this.excused++;
-      await new Promise((wake) => setTimeout(wake, REFUSED_PAUSE_MS));
+      await sleep(REFUSED_PAUSE_MS);
     } else this.faults.push(`${asked.method ?? "GET"} ${path} at ${node}: ${failure}`);
     return null;
   }

@@ -32,7 +32,7 @@ import { checkRows } from "../chaos/checkers/convergence.ts";
 import { SLOWDOWN, UpgradeAtomic } from "./atomic.ts";
 import { checkCannotGoBack, checkNotRisen, untilRisen } from "./cluster-version.ts";
 import { checkKinds } from "./kinds.ts";
-import { UpgradeLoad } from "./load.ts";
+import { type Pace, UpgradeLoad } from "./load.ts";
 import { checkReads } from "./reads.ts";
 import { UpgradeSettings } from "./settings.ts";
 import { ALLOW_ANONYMOUS, UpgradeTokens } from "./tokens.ts";
@@ -47,9 +47,8 @@ const COPY_BYTES_PER_SECOND = 2 ** 30;
 /** Large values yield to small requests, so whether one meets the default 5 s under this load depends on the machine. */
 const LONG_DEADLINE = ["--request-timeout-ms", "30000"];
 
-export interface Size {
-  /** Of the plain load. They never pause, so many of them slow everything else. */
-  readonly clients: number;
+/** The pace is that of the plain load. */
+export interface Size extends Pace {
   /** Of the plain load, before and after each restart. */
   readonly responsesBetween: number;
   readonly partitions: number;
@@ -57,7 +56,13 @@ export interface Size {
   readonly slowdown: number;
 }
 
-const FULL_SIZE: Size = { clients: 16, responsesBetween: 500, partitions: 1024, slowdown: 1 };
+const FULL_SIZE: Size = {
+  clients: 16,
+  pauseMs: 0,
+  responsesBetween: 500,
+  partitions: 1024,
+  slowdown: 1,
+};
 
 export interface Step {
   readonly node: number;
@@ -155,7 +160,7 @@ class Upgrade {
       releasedLibrary(released.root),
       this.#size.slowdown,
     );
-    await load.start(this.#size.clients, await this.#tokens?.issue(0));
+    await load.start(this.#size, await this.#tokens?.issue(0));
     for (const step of steps) await this.#step(step);
     await untilRisen(cluster);
     await this.#tryToGoBack(1);
