@@ -1,7 +1,16 @@
 // The steps of scripts/check/test.mjs, and which of them each command runs.
 // A test file's name and folder alone decide its steps (test-files.mjs). test/unit/project/gate.test.ts fails for a file without one.
 import { ensureEdgeRuntimes } from "../packages/ensure.mjs";
-import { hasTag, isAdapter, isEndToEnd, isIn, isLogic, isUnit, TEST_FILES } from "./test-files.mjs";
+import {
+  hasTag,
+  isAdapter,
+  isAlsoOnNode,
+  isEndToEnd,
+  isIn,
+  isLogic,
+  isUnit,
+  TEST_FILES,
+} from "./test-files.mjs";
 import { countJunit, countLastLine, countVitest, oneCheck } from "./test-reports.mjs";
 
 /**
@@ -56,7 +65,7 @@ export const STEPS = {
   coverage: { command: ["node", "scripts/check/coverage.ts"], count: oneCheck },
   node: unit("node", NODE, () => true),
   "node-contract": unit("node-contract", NODE, isContract),
-  "node-platform": unit("node-platform", NODE, (path) => !isLogic(path) && !isContract(path)),
+  "node-platform": unit("node-platform", NODE, (path) => isAlsoOnNode(path) && !isContract(path)),
   "node-https": {
     ...unit("node-https", NODE, (path) => isIn(path, ["runtimes"])),
     env: { TEST_HTTPS: "1" },

@@ -97,31 +97,23 @@ class Resizing {
   }
 }
 
-test(
-  "a newcomer knows how full its cluster is until it is admitted, and copies in large slices if that is idle",
-  async () => {
-    const cluster = new Resizing();
-    const newcomer = await cluster.start();
-    expect(newcomer.keysWhileWaiting()).toBe(KEYS);
-    await cluster.until(() => cluster.dropped > 0);
-    expect(newcomer.keysWhileWaiting()).toBeNull();
-    expect(cluster.largestSlice).toBeGreaterThan(BUSY_SLICE_ROWS);
-  },
-  TIMEOUT_MS,
-);
+test("a newcomer knows how full its cluster is until it is admitted, and copies in large slices if that is idle", async () => {
+  const cluster = new Resizing();
+  const newcomer = await cluster.start();
+  expect(newcomer.keysWhileWaiting()).toBe(KEYS);
+  await cluster.until(() => cluster.dropped > 0);
+  expect(newcomer.keysWhileWaiting()).toBeNull();
+  expect(cluster.largestSlice).toBeGreaterThan(BUSY_SLICE_ROWS);
+});
 
-test(
-  "beside steady writes, the cleanup takes under two fsyncs for a slice, and blocks for none",
-  async () => {
-    const cluster = new Resizing();
-    await cluster.start();
-    await cluster.load("GET", 200, () => cluster.dropped > 0);
-    const { blockingFsyncs, dropped, clock } = cluster;
-    const beganMs = clock.monotonicMs();
-    await cluster.load("PUT", 2, () => cluster.dropped >= dropped + KEYS / 2);
-    const slicesEach = KEYS / 2 / BUSY_SLICE_ROWS / FOUNDERS;
-    expect(clock.monotonicMs() - beganMs).toBeLessThan(slicesEach * 2 * FSYNC_MS);
-    expect(cluster.blockingFsyncs).toBe(blockingFsyncs);
-  },
-  TIMEOUT_MS,
-);
+test("beside steady writes, the cleanup takes under two fsyncs for a slice, and blocks for none", async () => {
+  const cluster = new Resizing();
+  await cluster.start();
+  await cluster.load("GET", 200, () => cluster.dropped > 0);
+  const { blockingFsyncs, dropped, clock } = cluster;
+  const beganMs = clock.monotonicMs();
+  await cluster.load("PUT", 2, () => cluster.dropped >= dropped + KEYS / 2);
+  const slicesEach = KEYS / 2 / BUSY_SLICE_ROWS / FOUNDERS;
+  expect(clock.monotonicMs() - beganMs).toBeLessThan(slicesEach * 2 * FSYNC_MS);
+  expect(cluster.blockingFsyncs).toBe(blockingFsyncs);
+});

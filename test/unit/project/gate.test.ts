@@ -11,7 +11,7 @@ const { describeSkips, isByDesign, reasonFor } = await import(
   join(ROOT, "scripts/check/test-skips.mjs")
 );
 const { CAMPAIGNS } = await import(join(ROOT, "scripts/check/commands.mjs"));
-const { isLogic } = await import(join(ROOT, "scripts/check/test-files.mjs"));
+const { isAlsoOnNode, isTooling } = await import(join(ROOT, "scripts/check/test-files.mjs"));
 const { omittedFiles } = await import(join(ROOT, "scripts/check/test-reports.mjs"));
 
 /** Found independently of the steps, and also outside `test/`. */
@@ -26,6 +26,7 @@ const EXAMPLE_FILES = FOUND_FILES.filter((path) =>
 const ALL_FILES = FOUND_FILES.filter((path) => !EXAMPLE_FILES.includes(path));
 const END_TO_END_FILES = ALL_FILES.filter((path) => path.startsWith("test/e2e/"));
 const UNIT_FILES = ALL_FILES.filter((path) => !END_TO_END_FILES.includes(path));
+const ONLY_ON_BUN = UNIT_FILES.filter((path) => !isAlsoOnNode(path));
 const GATE = ["quick", "full"];
 const RELEASE_RUNS = stepsOf(false, "").flatMap(({ runs }) => runs);
 
@@ -67,9 +68,9 @@ test("npm test runs every unit test that is not slow", () => {
   expect(leftOut(UNIT_FILES, ["quick"])).toEqual(slow);
 });
 
-test("the gate runs every unit test on Bun, and all but those of logic on Node", () => {
+test("the gate runs every unit test on Bun, and on Node those that depend on the runtime", () => {
   expect(leftOut(UNIT_FILES, GATE, "bun")).toEqual([]);
-  expect(leftOut(UNIT_FILES, GATE, "node")).toEqual(UNIT_FILES.filter(isLogic));
+  expect(leftOut(UNIT_FILES, GATE, "node")).toEqual(ONLY_ON_BUN);
 });
 
 test("the gate runs the storage contract on every SQLite driver", () => {
@@ -78,13 +79,13 @@ test("the gate runs the storage contract on every SQLite driver", () => {
     expect(leftOut(contract, GATE, runtime)).toEqual([]);
 });
 
-test("no test of logic uses a real socket, directory, thread or SQLite", () => {
+test("no test of the product that runs only on Bun uses a real socket, directory, thread or SQLite", () => {
   const adapter =
     /"node:(?:net|https?|tls|worker_threads|sqlite)"|\/(?:sqlite-drivers|data-directories|child|system-files)\.ts"/;
-  const users = UNIT_FILES.filter(isLogic).filter((path) =>
-    adapter.test(readFileSync(join(ROOT, path), "utf8")),
+  const users = ONLY_ON_BUN.filter(
+    (path) => !isTooling(path) && adapter.test(readFileSync(join(ROOT, path), "utf8")),
   );
-  // Such a test must also run on Node: name it NAME.disk.test.ts.
+  // Such a test must also run on Node: name it NAME.platform.test.ts.
   expect(users).toEqual([]);
 });
 

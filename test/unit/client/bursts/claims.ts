@@ -13,8 +13,6 @@ const CROWDS = [10, 200].flatMap((callers) => [
 ]);
 /** Of the successes of the same burst without retries. */
 const SHARE_MIN = 0.9;
-/** 200 callers that compete for one key make thousands of requests. */
-const TEST_TIMEOUT_MS = 240_000;
 
 async function expectClearResults(geography: Geography, burst: Burst): Promise<void> {
   const { succeeded, refused, unclear } = await runOnNewCluster(geography, burst);
@@ -40,11 +38,8 @@ export function testBursts(geography: Geography): void {
         expect(tally).toEqual({ succeeded: crowd.callers, refused: 0, unclear: {} });
       });
 
-      test(
-        `${name} on one key succeeds or is refused clearly for ${title}`,
-        () => expectClearResults(geography, { ...crowd, workload, isOneKey: true }),
-        TEST_TIMEOUT_MS,
-      );
+      test(`${name} on one key succeeds or is refused clearly for ${title}`, () =>
+        expectClearResults(geography, { ...crowd, workload, isOneKey: true }));
     }
   }
 }

@@ -1,4 +1,4 @@
-/** An import from a fake Redis. redis.slow.test.ts has the cases that need a real one. */
+/** An import from a fake Redis. redis.platform.slow.test.ts has the cases that need a real one. */
 import { beforeEach, describe, expect, test } from "bun:test";
 import { createFakePlatform, type FakePlatform, serverOf } from "../../../support/cli-platform.ts";
 import { createHttpWorld, type HttpWorld, ORIGIN } from "../../../support/http-world.ts";
