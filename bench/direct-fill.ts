@@ -12,6 +12,7 @@ import { openSqliteDisk } from "../src/storage/sqlite/open-sqlite-disk.ts";
 import { RowChecksum } from "../src/storage/tables/checksum.ts";
 import { CounterRow } from "../src/storage/tables/counter-row.ts";
 import { bytesOf } from "../src/storage/tables/row-bytes.ts";
+import { raiseFormat } from "../src/storage/tables/schema.ts";
 import { prepareStatements } from "../src/storage/tables/statements.ts";
 import { systemDriver } from "../test/support/sqlite-drivers.ts";
 
@@ -124,9 +125,13 @@ export function installRows(template: string, path: string): void {
   const statements = prepareStatements(database);
   const filled = new CounterRow(database, statements, env.hasher);
   database.prepare("ATTACH ? AS node").run(file);
+  const format = Number(database.prepare("PRAGMA node.user_version").get()?.["user_version"]);
+  database.exec("BEGIN");
+  raiseFormat(database, format);
   database.exec(`DELETE FROM main.meta;
     INSERT INTO main.meta SELECT * FROM node.meta;
     REPLACE INTO main.counter SELECT * FROM node.counter;
+    COMMIT;
     DETACH node`);
   const counter = new CounterRow(database, statements, env.hasher);
   assert(counter.rows === 0, "only an empty node can be filled");

@@ -3,7 +3,9 @@ import { copyFileSync } from "node:fs";
 import { join } from "node:path";
 import { compareCopies } from "../../../bench/capacity/compare.ts";
 import { brokenLimits, type Result } from "../../../bench/capacity/report.ts";
-import { keyAt, writeTemplate } from "../../../bench/direct-fill.ts";
+import { installRows, keyAt, writeTemplate } from "../../../bench/direct-fill.ts";
+import { CLUSTER_VERSION_META } from "../../../src/env/meta-store.ts";
+import { openTestDirectory } from "../../support/data-directories.ts";
 import { systemDriver, temporaryDirectory } from "../../support/sqlite-drivers.ts";
 
 const driver = await systemDriver();
@@ -11,6 +13,20 @@ const folder = temporaryDirectory();
 afterAll(() => folder.remove());
 const template = join(folder.path, "template.db");
 writeTemplate(template, { keys: 50, valueBytes: 200 }, 3, "sorted");
+
+test("a node whose cluster version has raised its format is filled, and keeps its metadata", () => {
+  const path = join(folder.path, "node");
+  const empty = openTestDirectory(driver, path);
+  empty.disk.begin();
+  empty.disk.setMeta(CLUSTER_VERSION_META, Uint8Array.of(1));
+  empty.disk.commit();
+  empty.close();
+  installRows(template, path);
+  const filled = openTestDirectory(driver, path);
+  const found = [filled.disk.usage().rows, filled.disk.getMeta(CLUSTER_VERSION_META)];
+  filled.close();
+  expect(found).toEqual([50, Uint8Array.of(1)]);
+});
 
 const ONE_ROW = `WHERE key = CAST('${keyAt(7)}' AS BLOB)`;
 const KEEP = "SELECT 1";
