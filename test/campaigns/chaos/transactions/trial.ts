@@ -56,7 +56,7 @@ export async function runTrial(
     }
     const events = readers.flatMap(({ seen }) => seen).filter((each) => "key" in each).length;
     const lines = [
-      ...(aimsDeaths ? [deaths.check(verdicts.applied)] : []),
+      aimsDeaths ? deaths.check(verdicts.applied) : "deaths: 0 aimed, beside a release",
       ...loadLines,
       `${journal.reads.length} reads; ${readers.length} watches saw ${events} events`,
       scene.errorLine,
