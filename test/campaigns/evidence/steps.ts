@@ -19,7 +19,7 @@ const UNIT_NEEDS = ["redis-server", "helm", "systemd-analyze", "fish", "zsh", "p
 const E2E_NEEDS = ["history", "cc", "chromium", "curl", "jq", "openssl", "nginx", "caddy"];
 const CHAOS_NEEDS = ["root", "ip"];
 /** On half a machine, too few operations succeed under these nemeses for a run to count. */
-const STOP_MOST_REQUESTS = ["halves", "kill-all", "mixed"];
+const STOP_MOST_REQUESTS = ["halves", "kill-two", "kill-all", "mixed"];
 const NEMESES_ON_BUN = ["kill-all", "mixed"];
 /** The planted bugs are split into this many runs, so that one missed bug does not repeat all. */
 const PLANTED_RUNS = 10;
