@@ -135,12 +135,19 @@ export class ChaosCluster {
     }
   }
 
-  /** Undefined if the node does not respond. */
+  /** Asks until the node tells it, because a busy one may refuse or miss a request. */
+  async idOf(node: ChaosNode): Promise<string> {
+    const view = await until(`node ${node.number} to say who it is`, () => this.viewOf(node));
+    return view.self;
+  }
+
+  /** Undefined if the node does not respond, or refuses. */
   async viewOf(node: ChaosNode): Promise<NodeView | undefined> {
     try {
       const signal = AbortSignal.timeout(5_000);
       const response = await fetch(`${node.url}/v1/cluster`, { signal });
-      return (await response.json()) as NodeView;
+      const view = (await response.json()) as NodeView;
+      return response.ok ? view : undefined;
     } catch {
       return undefined;
     }

@@ -12,12 +12,11 @@ export async function resized({ cluster, random, note, wait }: Strike): Promise<
   const leaver = cluster.node(1 + Math.floor(random() * (NODES - 1)));
   const [witness, other] = cluster.nodes.filter((node) => node !== leaver);
   if (witness === undefined || other === undefined) return;
-  const view = await cluster.viewOf(leaver);
-  if (view === undefined) throw new Error(`node ${leaver.number} does not say who it is`);
+  const id = await cluster.idOf(leaver);
   // An earlier nemesis may have left a supervisor, which would restart it.
   leaver.supervise(false);
   note(`${leaver.number} leaves`);
-  await orderRing(witness.url, { leave: [view.self] });
+  await orderRing(witness.url, { leave: [id] });
   if (random() < 0.5) {
     await wait(1_000);
     note(`kill -9 ${other.number} meanwhile`);

@@ -114,11 +114,7 @@ export async function finalValues(
 /** The owners of each partition, by node index. */
 export async function ringOf(cluster: ChaosCluster): Promise<Ring> {
   const numbers = new Map<string, number>();
-  for (const node of cluster.nodes) {
-    const view = await cluster.viewOf(node);
-    if (view === undefined) throw new Error(`node ${node.number} does not say who it is`);
-    numbers.set(view.self, node.number);
-  }
+  for (const node of cluster.nodes) numbers.set(await cluster.idOf(node), node.number);
   const called = await call(`${cluster.node(0).url}/v1/cluster/ring`, "GET", {});
   const ring = JSON.parse(called.body) as {
     partitions: number;

@@ -26,8 +26,7 @@ export async function runStall(options: {
   try {
     await cluster.start();
     const ids = new Map<string, number>();
-    for (const node of cluster.nodes)
-      ids.set((await cluster.viewOf(node))?.self ?? "", node.number);
+    for (const node of cluster.nodes) ids.set(await cluster.idOf(node), node.number);
     cluster.node(sick).control({ stallMs: STALL_MS, stallEveryMs: STALL_EVERY_MS });
     const endMs = performance.now() + options.seconds * 1000;
     const watch = async (number: number): Promise<void> => {

@@ -48,7 +48,8 @@ export class Availability implements Workload {
     if (failure.startsWith("503") && scene.health.hasJumpedSince(node, beganMs))
       return scene.excuse("clock jumps forward");
     this.#failed++;
-    const when = `${(performance.now() / 1000).toFixed(0)} s`;
+    // The nodes' logs have the time of day, and show whether the machine kept them waiting meanwhile.
+    const when = `${new Date().toISOString()}, after ${Math.round(performance.now() - beganMs)} ms`;
     scene.report("availability", key, `${isGet ? "get" : "add"} at ${node}, ${when}: ${failure}`);
   }
 }
