@@ -34,6 +34,7 @@ const REGIONS = {
 } as const satisfies Partial<SimOptions>;
 
 const ATOMIC_REGIONS = { ...ATOMIC_WORLD, ...REGIONS };
+const FULL_DISKS = { ...ATOMIC_WORLD, faults: { ...CALM, diskFullMs: 1 } };
 
 /** The node sees no difference between a link that is cut outwards and one that is cut both ways. */
 const FAULTS = GRAY_FAULTS.filter((fault) => fault !== "link cut outwards");
@@ -45,6 +46,23 @@ async function beginTrial(stage: Stage, scene: Scene): Promise<LatencyTrial> {
   const trial = new LatencyTrial(stage.world, stage.workload, scene);
   await trial.begin();
   return trial;
+}
+
+/** Full disks refuse the second copies of a vote. The first copies arrive when there is space again. */
+async function fillBetweenCopies(stage: Stage, peers: readonly number[]): Promise<void> {
+  const disks = [A, ...peers].map((owner) => stage.world.node(owner).disk);
+  await begin(stage);
+  let isFirstCopy = true;
+  const late = stage.traffic.hold((message) => isFirstCopy && votes(A, ...peers)(message));
+  for (const disk of disks) disk.full = true;
+  const added = stage.beginAtomic(A, { op: "add", by: 1 });
+  await stage.until("the first copies are under way", () => late.met() === peers.length);
+  isFirstCopy = false;
+  await added();
+  for (const disk of disks) disk.full = false;
+  late.lift();
+  await stage.allow(undefined, 100);
+  await stage.beginRead(B)();
 }
 
 async function sufferAll(
@@ -130,11 +148,12 @@ export const GRAY_SCHEDULES = [
     play: (stage) => sufferAll(stage, besideWriter(stage)),
   },
   {
-    // Here the round trips are too short to hide a wait.
+    // Here the round trips are too short to hide a wait. The writer flaps until its stalls could move the median.
     name: "silent-nearby-writer",
     owners: null,
     world: { ...ATOMIC_REGIONS, nodes: 3, regions: 1, copies: 3 },
-    play: (stage) => sufferAll(stage, besideWriter(stage), ["flapping peer", "cut link"]),
+    play: (stage) =>
+      sufferAll(stage, besideWriter(stage), ["flapping peer", "flapping peer", "cut link"]),
   },
   {
     // A disputed get is the first request that the writer owes. Its round ends just as the writer becomes overdue.
@@ -281,24 +300,17 @@ export const GRAY_SCHEDULES = [
     },
   },
   {
-    // Full disks refuse the second copies of a vote. The first copies arrive when there is space again.
+    // With two owners, an add takes an ordinary round.
     name: "full-between-copies",
+    owners: [A, B],
+    world: FULL_DISKS,
+    play: (stage) => fillBetweenCopies(stage, [B]),
+  },
+  {
+    // With three, it travels in a convoy, whose refusals are part of a successful response.
+    name: "full-between-convoys",
     owners: [A, B, C],
-    world: { ...ATOMIC_WORLD, faults: { ...CALM, diskFullMs: 1 } },
-    async play(stage) {
-      const disks = [A, B, C].map((owner) => stage.world.node(owner).disk);
-      await begin(stage);
-      let isFirstCopy = true;
-      const late = stage.traffic.hold((message) => isFirstCopy && votes(A, B, C)(message));
-      for (const disk of disks) disk.full = true;
-      const added = stage.beginAtomic(A, { op: "add", by: 1 });
-      await stage.until("the first copies are under way", () => late.met() === 2);
-      isFirstCopy = false;
-      await added();
-      for (const disk of disks) disk.full = false;
-      late.lift();
-      await stage.allow(undefined, 100);
-      await stage.beginRead(B)();
-    },
+    world: FULL_DISKS,
+    play: (stage) => fillBetweenCopies(stage, [B, C]),
   },
 ] as const satisfies readonly Schedule[];

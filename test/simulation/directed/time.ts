@@ -1,4 +1,5 @@
 /** Schedules about late copies, waiting TTLs and the agreed time (docs/internals/time.md). */
+import { CLOCK_SAMPLE_LIFE_MS } from "../../../src/cluster/time/time-limits.ts";
 import type { KeyRequest } from "../../support/linearizability.ts";
 import type { SimOptions } from "../options.ts";
 import { STRICT_READ } from "../terms.ts";
@@ -149,14 +150,17 @@ export const TIME_SCHEDULES = [
     },
   },
   {
-    // A starts two hours ahead, and is asked before it has heard any clock.
+    // A's clock jumps two hours ahead when it has long heard no other. After a restart it would not even vote.
     name: "atomic-without-sample",
     owners: [Z, A, B],
     world: { ...ATOMIC_WORLD, ...THREE },
     async play(stage) {
       await stage.write([Z], STRICT_READ, "put", { ttlSeconds: 3_600 });
       const deaf = deafen(stage, A);
-      await restartWrong(stage, 2 * HOUR_MS);
+      stage.traffic.lose(({ kind }) => kind === "pass");
+      await stage.allow(undefined, 2 * CLOCK_SAMPLE_LIFE_MS);
+      stage.world.node(A).jump(2 * HOUR_MS);
+      await stage.allow(undefined, 5_000);
       await stage.beginRead(A)();
       deaf.lift();
       await stage.beginRead(Z)();
