@@ -10,7 +10,7 @@ export const APPLICATION_MUTATIONS: readonly Mutation[] = [
     file: "src/service/outcomes.ts",
     find: "record === null ? sealer.ofContext(key, SEEN_NOTHING) :",
     replace: "record === null ? null :",
-    seed: 4,
+    seed: 6,
   },
   {
     name: "applications: an update without a resolver has no condition",

@@ -32,7 +32,7 @@ export const CHANNEL_MUTATIONS: readonly Mutation[] = [
   {
     name: "channel: a passed operation of a batch without a response is run again",
     checker: "honest-responses",
-    seed: 95,
+    seed: 54,
     profile: "channel",
     file: "src/service/machine/machine-operations.ts",
     find: "then.unknown !== undefined && (error as ChannelError).sent",

@@ -7,7 +7,7 @@ const BUGS: readonly Mutation[] = [
   {
     name: "a new epoch continues the total of the old one",
     rule: "A share belongs to one epoch",
-    seed: 43,
+    seed: 25,
     file: COUNTER,
     find: "const own = siblingIn(local, dot);",
     replace: `const own = local.siblings.findLast((one) => one.dot.actor === dot.actor);

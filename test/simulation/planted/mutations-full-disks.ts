@@ -10,7 +10,7 @@ export const FULL_DISK_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/put/put-path.ts",
     find: "put.judged === undefined ? this.#shared.add(early) : this.#sendAfterCommit(early)",
     replace: "this.#shared.add(early)",
-    seed: 7,
+    seed: 18,
   },
   {
     name: "full disk: a refused conditional put goes to the next owner ahead of its rivals",
@@ -20,7 +20,7 @@ export const FULL_DISK_MUTATIONS: readonly Mutation[] = [
     file: "src/replication/judge/turns.ts",
     find: "rivals.length === 0 ? null : this.#outlast(rivals, deadlineMs)",
     replace: "null",
-    seed: 40,
+    seed: 44,
   },
   {
     name: "full disk: a retry writes what it read before a rollback",

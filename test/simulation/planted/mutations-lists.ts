@@ -115,6 +115,7 @@ export const LIST_MUTATIONS: readonly Mutation[] = [
     file: ROWS,
     find: 'if (row.state !== "record" || !r.store',
     replace: 'if (row.state !== "record") return 0;\nif (!r.store',
+    seed: 12,
   },
   {
     name: "counts: one owner's tally decides a shard",

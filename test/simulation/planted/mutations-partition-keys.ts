@@ -36,7 +36,7 @@ const BUGS: readonly Mutation[] = [
   },
   {
     name: "partition keys: a list of user:1 is taken for narrow",
-    seed: 220,
+    seed: 11,
     file: KEY,
     find: NARROW,
     replace: ALMOST_NARROW,

@@ -21,6 +21,7 @@ export const RESPONSE_MUTATIONS: readonly Mutation[] = [
     file: "src/core/records/conflict.ts",
     find: "return { chosen: shown, live, deletedOrExpired };",
     replace: "return { chosen: shown.slice(-2), live, deletedOrExpired };",
+    seed: 3,
   },
   {
     name: "hints are kept as if every write's W were one",
@@ -48,7 +49,7 @@ export const RESPONSE_MUTATIONS: readonly Mutation[] = [
     file: "src/service/stale-cache.ts",
     find: "nowMs - entry.beganMs < staleMs &&",
     replace: "Math.floor((nowMs - entry.beganMs) / 1000) * 1000 < staleMs &&",
-    seed: 42,
+    seed: 11,
   },
   {
     name: "regional reads: a write leaves its key in the cache",
@@ -63,7 +64,7 @@ export const RESPONSE_MUTATIONS: readonly Mutation[] = [
     find: "pushListed(keys, key.text, chosen, found, read);",
     replace:
       'pushListed(keys, key.text, this.#request.level === "one" ? merged.siblings : chosen, found, read);',
-    seed: 12,
+    seed: 3,
   },
   {
     name: "regional reads: a list at `one` asks one node, not one for each shard",
