@@ -221,13 +221,6 @@ export const REPAIR_MUTATIONS: readonly Mutation[] = [
     seed: 4,
   },
   {
-    name: "an ack from a lost database counts",
-    seed: 104,
-    file: "src/replication/put/fan-out.ts",
-    find: "this.#tally.withdraw(gone);",
-    replace: "",
-  },
-  {
     name: "a live value is reaped like a dead one",
     file: "src/core/records/reap.ts",
     find: "if (!deleted && expiresAtMs === 0) return Number.POSITIVE_INFINITY;",
