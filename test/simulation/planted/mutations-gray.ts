@@ -38,6 +38,15 @@ export const GRAY_MUTATIONS: readonly Mutation[] = [
     replace: "refusal(fields, false)",
   },
   {
+    name: "gray: the exceptions of a convoy's second copy mean that nothing was stored",
+    rule: "A refusal of one copy says nothing about the other",
+    checker: "linearizable",
+    schedule: "full-between-convoys",
+    file: "src/cluster/peers/caller/peer-message.ts",
+    find: "response.isRepeated === true && message.kind.hasRefusals?.(fields)",
+    replace: "false",
+  },
+  {
     name: "gray: owners are ordered without their lag",
     rule: "Lag orders the owners",
     checker: "latency",
